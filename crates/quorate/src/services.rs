@@ -52,6 +52,7 @@ fn with_workflows(config: &NodeConfig, workflows: InitialSetup) -> Result<Vec<Se
     holds.longest = config.longest_snapshot.unwrap_or(holds.longest);
     let tables = PostgresFace::new(spread, holds).with_bcrypt_cost(login.bcrypt_cost);
     let tables = tables.with_version(postgres_version(config)?);
+    let tables = tables.with_split_databases(config.splits_databases);
     let topics = kafka::configured_service(config);
     services.extend(beside_keys(topics, tables, workflows, available.clone()));
     services.push(s3::service(config));

@@ -233,6 +233,22 @@ pub enum Bug {
     WholeDatabaseSplit,
     /// The counter of a sequence goes on after its row has moved to another group.
     OldHomeCounts,
+    /// A commit in one group of a spread database takes no stamp.
+    CommitUnstamped,
+    /// A commit uses the last stamp that its member has got, from before COMMIT arrived.
+    StampBeforeCommit,
+    /// A group lets a stamped commit pass the next stamp.
+    CommitPassesStamp,
+    /// A new leader of the first group repeats stamps.
+    CounterRepeatsStamps,
+    /// A wide snapshot reads a group that has not reached its timestamp.
+    WideSnapshotNotAdvanced,
+    /// A narrow snapshot reads past a prepared part.
+    NarrowIgnoresPrepared,
+    /// A narrow snapshot waits for a prepared part, and reads on at its old timestamp.
+    NarrowKeepsTimestamp,
+    /// A narrow snapshot goes on in a second group.
+    NarrowReadsTwoGroups,
     /// A gateway reports a lost COMMIT as a failure, so that it is sent again.
     CommitResent,
     /// The checkpoint of a session lacks the role that it has set.
@@ -241,6 +257,8 @@ pub enum Bug {
     PinnedSessionMoves,
     /// After the loss of its node, the rest of a transaction block runs in autocommit mode.
     FailedBlockAutocommits,
+    /// A session is woken without what has changed while it was dormant.
+    DormantSessionMissesChanges,
     /// A function that has waited for a lock runs again from its beginning.
     FunctionRestarts,
     /// A statement over many rows locks none of them.
@@ -448,7 +466,7 @@ impl Bug {
     ];
 
     /// Those that a simulation catches.
-    pub const ALL: [Bug; 140] = [
+    pub const ALL: [Bug; 149] = [
         Bug::VoteBeforeSync,
         Bug::StaleWriteCounts,
         Bug::LeaseFromReply,
@@ -538,6 +556,15 @@ impl Bug {
         Bug::CheckpointLacksRole,
         Bug::PinnedSessionMoves,
         Bug::FailedBlockAutocommits,
+        Bug::CommitUnstamped,
+        Bug::StampBeforeCommit,
+        Bug::CommitPassesStamp,
+        Bug::CounterRepeatsStamps,
+        Bug::WideSnapshotNotAdvanced,
+        Bug::NarrowIgnoresPrepared,
+        Bug::NarrowKeepsTimestamp,
+        Bug::NarrowReadsTwoGroups,
+        Bug::DormantSessionMissesChanges,
         Bug::FeedMarkUnchecked,
         Bug::FeedCopyUnchecked,
         Bug::UncopiedRowsSend,

@@ -64,6 +64,10 @@ thresholds! {
     CatalogChunk,
     /// Rows that one read of a migration fetches.
     MigrationChunk,
+    /// Timestamps from one stamp of a spread database to the next.
+    StampStep,
+    /// Rows of a query that are read before it may keep the snapshot of one group.
+    NarrowRows,
     /// Bytes of a moving partition in one command.
     CopiedRecordBytes,
     /// Producers of a moving partition in one command.

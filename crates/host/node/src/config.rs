@@ -106,6 +106,8 @@ pub struct Settings {
     pub spread_tables: Option<bool>,
     /// Move whole databases by themselves to groups whose leaders have less to do.
     pub spread_databases: Option<bool>,
+    /// Run the transactions of sharded databases where their rows are led, and split by tenant.
+    pub split_databases: Option<bool>,
     /// Spread the partitions of existing topics over the nodes after a join.
     pub spread_partitions: Option<bool>,
     /// The size from which tables spread over the nodes.
@@ -307,6 +309,8 @@ pub struct NodeConfig {
     pub spread: Option<SpreadConfig>,
     /// The same for partitions of topics.
     pub spread_partitions: Option<SpreadConfig>,
+    /// See [`Settings::split_databases`].
+    pub splits_databases: Option<bool>,
     /// How long this node holds a snapshot of tables; `None` for the default.
     pub longest_snapshot: Option<Duration>,
     /// The major version of PostgreSQL that clients are told; `None` for the default.
@@ -456,6 +460,7 @@ impl Settings {
             initial_cluster initial_cluster_token initial_cluster_state initial_advertise_peer_urls
             advertise_etcd spread_tables max_snapshot_hours web_skip_client_cert temporal_ui
             spread_partitions spread_databases spread_mib spread_seconds web_serves web_origins
+            split_databases
             files_window_mib backup_files s3_domains non_voting_copies postgres_version
             archive archive_key archive_keep archive_endpoint archive_credentials
             standby_of standby_cluster standby_endpoint
@@ -487,8 +492,7 @@ impl Settings {
     /// One sentence about the first setting that is wrong.
     pub fn resolve(self) -> Result<NodeConfig, String> {
         let (sync_form, name) = (self.sync_form()?, self.own_name()?);
-        let state = self.initial_cluster_state.as_deref();
-        let cluster_state = ClusterState::of(self.initial_cluster.is_some(), state)?;
+        let cluster_state = self.cluster_state()?;
         let token = self.initial_cluster_token.as_deref().unwrap_or("quorate-cluster");
         let (members, own) = initial_cluster::members(
             &name,
@@ -506,6 +510,7 @@ impl Settings {
             web: WebConfig::of(&self)?,
             spread: SpreadConfig::of(&self),
             spread_partitions: SpreadConfig::of_partitions(&self),
+            splits_databases: self.split_databases,
             files: FileConfig::of(&self)?,
             archive: ArchiveConfig::of(&self)?,
             standby: StandbyConfig::of(&self)?,
@@ -575,6 +580,10 @@ impl Settings {
             reserve_bytes: mebibytes("reserve-mib", reserve_mib)?,
             ..EngineLimits::default()
         })
+    }
+
+    fn cluster_state(&self) -> Result<ClusterState, String> {
+        ClusterState::of(self.initial_cluster.is_some(), self.initial_cluster_state.as_deref())
     }
 
     /// The name of this member, once it and its place are checked.

@@ -147,6 +147,10 @@ marks! {
     SessionMoved,
     /// The member of a moved session was lost.
     SessionLost,
+    /// `alter database … split` was acknowledged.
+    DatabaseSplit,
+    /// A request went to the leader of its rows.
+    RequestRedirected,
     /// `create changefeed` was acknowledged.
     ChangefeedCreated,
     /// The topic of a changefeed was replayed, and equalled its table.

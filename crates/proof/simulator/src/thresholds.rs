@@ -71,6 +71,8 @@ fn tiny_values(threshold: Threshold) -> RangeInclusive<usize> {
         Threshold::MergedUpdates | Threshold::BatchedUpdates => 2..=4,
         // The judge expects a session's key to go in one step. It has up to three elements.
         Threshold::RemovedElements => 3..=5,
+        Threshold::StampStep => 4..=6,
+        Threshold::NarrowRows => 1..=4,
         Threshold::DeletedRunRows => 2..=3,
         Threshold::CatalogChunk
         | Threshold::IntroducedProducers

@@ -67,6 +67,8 @@ const INDEX: &str = "an index agrees with its rows";
 const SUM: &str = "transfers keep the sum";
 const MOVES: &str = "a healed quorum makes progress";
 const PERMISSIONS: &str = "users do what they may";
+const SEEN: &str = "a statement sees what was acknowledged or seen";
+const ORDERED: &str = "a snapshot has the commits before those that it shows";
 
 recorded!(caught);
 

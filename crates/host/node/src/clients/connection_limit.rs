@@ -59,7 +59,8 @@ impl ConnectionLimit {
     }
 
     /// Whether this protocol can get less than half of its connections.
-    pub(crate) fn is_scarce(&self) -> bool {
+    #[must_use]
+    pub fn is_scarce(&self) -> bool {
         self.own.available_permits() + self.shared.available_permits() < self.most / 2
     }
 

@@ -285,6 +285,26 @@ fn shape_for_homes(bug: Bug, swarm: &mut Swarm) {
             swarm.faults.clear();
             swarm.nodes = 3;
         }
+        Bug::CommitUnstamped
+        | Bug::StampBeforeCommit
+        | Bug::CounterRepeatsStamps
+        | Bug::WideSnapshotNotAdvanced
+        | Bug::NarrowIgnoresPrepared
+        | Bug::NarrowKeepsTimestamp
+        | Bug::NarrowReadsTwoGroups
+        | Bug::DormantSessionMissesChanges => {
+            swarm.thresholds.insert(Threshold::StampStep, 4);
+            swarm.faults.clear();
+            swarm.nodes = 3;
+        }
+        Bug::CommitPassesStamp => {
+            // Two commits with one stamp reach the next, and so does one that a snapshot overtakes.
+            swarm.thresholds.insert(Threshold::StampStep, 2);
+            swarm.scheduling.stall = Chance::percent(1);
+            swarm.scheduling.mean_stall = 50 * MILLISECOND;
+            swarm.faults.clear();
+            swarm.nodes = 3;
+        }
         Bug::CommitResent | Bug::FailedBlockAutocommits => {
             swarm.faults.clear();
             often(swarm, &[(FaultKind::Kill, 2_500)]);

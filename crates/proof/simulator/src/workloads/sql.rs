@@ -19,6 +19,7 @@ mod probes;
 mod relay;
 mod sequences;
 mod sql_client;
+mod tallies;
 mod writes;
 
 use crate::cluster::network::Slot;
@@ -58,12 +59,14 @@ impl Feature {
     pub const HOMES: Feature = Feature::new(198, "Homes", 50).late();
     /// Each session draws where it runs (`quorate.route`).
     pub const ROUTES: Feature = Feature::new(199, "Routes", 50).late();
+    /// A database is split by tenant, and its requests go to the leaders of their rows.
+    pub const SPLIT_DATABASE: Feature = Feature::new(200, "SplitDatabase", 50).late();
 }
 
 /// How long members keep replaced versions. A migration that was stalled can still commit.
 const RETENTION: Duration = Duration::from_secs(30);
 
-const ROLES: [(Feature, Role, usize); 14] = [
+const ROLES: [(Feature, Role, usize); 16] = [
     (Feature::SQL, Role::Writer, 5),
     (Feature::SQL, Role::Migrator, 1),
     (Feature::CONCURRENT_MIGRATIONS, Role::Migrator, 1),
@@ -78,6 +81,8 @@ const ROLES: [(Feature, Role, usize); 14] = [
     (Feature::SLOW_POSTERS, Role::SlowPoster, 3),
     (Feature::HOMES, Role::DatabaseMover, 1),
     (Feature::HOMES, Role::TenantVisitor, 4),
+    (Feature::SPLIT_DATABASE, Role::TenantMover, 1),
+    (Feature::SPLIT_DATABASE, Role::TallyClient, 6),
 ];
 
 pub(super) struct Sql;
@@ -96,6 +101,7 @@ impl Workload for Sql {
             Feature::SLOW_POSTERS,
             Feature::HOMES,
             Feature::ROUTES,
+            Feature::SPLIT_DATABASE,
         ]
     }
 
@@ -165,6 +171,15 @@ pub(crate) fn features_of(bug: Bug) -> &'static [Feature] {
         | Bug::CheckpointLacksRole
         | Bug::PinnedSessionMoves
         | Bug::FailedBlockAutocommits => &[Feature::SQL, Feature::HOMES],
+        Bug::CommitUnstamped
+        | Bug::StampBeforeCommit
+        | Bug::CommitPassesStamp
+        | Bug::CounterRepeatsStamps
+        | Bug::WideSnapshotNotAdvanced
+        | Bug::NarrowIgnoresPrepared
+        | Bug::NarrowKeepsTimestamp
+        | Bug::NarrowReadsTwoGroups
+        | Bug::DormantSessionMissesChanges => &[Feature::SQL, Feature::SPLIT_DATABASE],
         _ => &[],
     }
 }

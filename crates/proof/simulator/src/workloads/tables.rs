@@ -185,7 +185,10 @@ fn mark_of(command: &sql_rows::Command) -> Mark {
             Mark::CommittedResolution
         }
         sql_rows::Command::Forget(_) => Mark::CommittedForgetting,
-        sql_rows::Command::Advance(_) => Mark::CommittedAdvance,
+        sql_rows::Command::Advance(_) | sql_rows::Command::ReserveStamps(_) => {
+            Mark::CommittedAdvance
+        }
+        sql_rows::Command::Stamped(_, command) => mark_of(command),
         sql_rows::Command::Shard(sql_rows::ShardCommand::Reserve { .. }) => {
             Mark::CommittedReservation
         }

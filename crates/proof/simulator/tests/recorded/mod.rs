@@ -111,7 +111,7 @@ macro_rules! recorded {
             fn a_commit_sent_again_as_another_is_caught() =
                 Mutant::Core(Bug::CommitRepeated), 0, SERIALIZABLE;
             fn a_decision_forgotten_too_early_is_caught() =
-                Mutant::Core(Bug::DecisionForgotten), 5, INDEX;
+                Mutant::Core(Bug::DecisionForgotten), 9, INDEX;
             fn spans_that_are_not_checked_are_caught() =
                 Mutant::Core(Bug::SpansUnchecked), 0, SUM;
             fn a_check_that_misses_the_next_commit_is_caught() =
@@ -123,7 +123,8 @@ macro_rules! recorded {
             fn reads_that_count_from_a_later_snapshot_are_caught() =
                 Mutant::Core(Bug::ReadsRenewed), 0, SUM;
             fn a_group_that_learns_of_a_commit_and_keeps_its_clock_is_caught() =
-                Mutant::Core(Bug::ResolvedWithoutClock), 24, INDEX;
+                Mutant::Core(Bug::ResolvedWithoutClock), 0,
+                "a snapshot holds what was committed";
             fn a_member_that_left_and_still_votes_is_caught() =
                 Mutant::Core(Bug::LeaverVotes), 10, KEPT;
             fn a_copy_that_is_read_however_old_is_caught() =
@@ -243,9 +244,9 @@ macro_rules! recorded {
             fn terms_that_a_restored_cluster_has_again_are_caught() =
                 Mutant::Core(Bug::RestoredTermsRepeated), 0,
                 "clients follow the leaders of a restored cluster";
-            fn rows_read_while_they_are_held_are_caught() = Mutant::Core(Bug::HeldRowsRead), 0, SUM;
+            fn rows_read_while_they_are_held_are_caught() = Mutant::Core(Bug::HeldRowsRead), 8, SUM;
             fn a_group_that_goes_on_with_rows_that_have_left_is_caught() =
-                Mutant::Core(Bug::MovedRowsTaken), 2, SUM;
+                Mutant::Core(Bug::MovedRowsTaken), 3, SUM;
             fn a_move_without_the_last_changes_is_caught() =
                 Mutant::Core(Bug::LastChangesLeft), 1, SERIALIZABLE;
             fn merges_that_undo_splits_are_caught() =
@@ -286,14 +287,32 @@ macro_rules! recorded {
                 Mutant::Core(Bug::WholeDatabaseSplit), 1, "what SQL acknowledges is there once";
             fn a_counter_at_the_old_home_is_caught() = Mutant::Core(Bug::OldHomeCounts), 0,
                 "the numbers of a sequence follow real time";
-            fn a_commit_that_a_gateway_resends_is_caught() = Mutant::Core(Bug::CommitResent), 0,
+            fn a_commit_that_a_gateway_resends_is_caught() = Mutant::Core(Bug::CommitResent), 1,
                 "what SQL acknowledges is there once";
             fn a_checkpoint_without_the_role_is_caught() =
                 Mutant::Core(Bug::CheckpointLacksRole), 0, "a session keeps its state";
             fn a_pinned_session_that_moves_is_caught() = Mutant::Core(Bug::PinnedSessionMoves), 0,
                 "a session keeps its state";
             fn the_rest_of_a_lost_block_in_autocommit_is_caught() =
-                Mutant::Core(Bug::FailedBlockAutocommits), 0, INDEX;
+                Mutant::Core(Bug::FailedBlockAutocommits), 17, INDEX;
+            fn a_commit_without_a_stamp_is_caught() =
+                Mutant::Core(Bug::CommitUnstamped), 0, ORDERED;
+            fn a_stamp_from_before_the_commit_is_caught() =
+                Mutant::Core(Bug::StampBeforeCommit), 0, ORDERED;
+            fn a_commit_that_passes_the_next_stamp_is_caught() =
+                Mutant::Core(Bug::CommitPassesStamp), 2, SEEN;
+            fn a_counter_that_repeats_stamps_is_caught() =
+                Mutant::Core(Bug::CounterRepeatsStamps), 0, SEEN;
+            fn a_wide_snapshot_of_a_group_that_is_behind_is_caught() =
+                Mutant::Core(Bug::WideSnapshotNotAdvanced), 0, SEEN;
+            fn a_narrow_snapshot_that_ignores_a_prepared_part_is_caught() =
+                Mutant::Core(Bug::NarrowIgnoresPrepared), 0, SEEN;
+            fn a_narrow_snapshot_that_waits_for_a_prepared_part_is_caught() =
+                Mutant::Core(Bug::NarrowKeepsTimestamp), 1, SEEN;
+            fn a_narrow_snapshot_of_two_groups_is_caught() =
+                Mutant::Core(Bug::NarrowReadsTwoGroups), 0, SEEN;
+            fn a_dormant_session_that_misses_changes_is_caught() =
+                Mutant::Core(Bug::DormantSessionMissesChanges), 0, "a session keeps its state";
             fn a_read_index_from_before_the_grant_is_caught() =
                 Mutant::Core(Bug::IndexBeforeGrant), 0, "a write sees what was acknowledged";
             fn a_writer_that_ignores_the_mark_is_caught() =
@@ -309,7 +328,7 @@ macro_rules! recorded {
             fn a_feed_that_skips_effects_is_caught() =
                 Mutant::Core(Bug::FeedSkipsRows), 0, "effects take place once";
             fn a_group_read_before_it_is_ready_is_caught() =
-                Mutant::Core(Bug::GroupsReadBehind), 2, INDEX;
+                Mutant::Core(Bug::GroupsReadBehind), 10, INDEX;
             fn a_view_at_the_clock_of_one_group_is_caught() =
                 Mutant::Core(Bug::FirstClockRead), 0, "a snapshot holds what was committed";
             fn a_stale_reader_that_is_used_again_is_caught() =

@@ -54,6 +54,8 @@ pub(crate) enum Place {
     Relayed,
     /// It runs here for the client of another node.
     Guest,
+    /// It was a guest here, and runs at a third node now.
+    Dormant,
 }
 
 struct Cancellable {
@@ -147,10 +149,9 @@ impl Sessions {
     /// is.
     pub(crate) fn cancel(&self, process_id: i32, secret: &[u8]) -> bool {
         let running = self.running();
-        let session = running
-            .by_id
-            .get(&process_id)
-            .filter(|session| session.secret == secret && session.place != Place::Relayed);
+        let session = running.by_id.get(&process_id).filter(|session| {
+            session.secret == secret && matches!(session.place, Place::Here | Place::Guest)
+        });
         session.inspect(|session| session.interrupt(Interrupt::Cancelled)).is_some()
     }
 
@@ -162,17 +163,17 @@ impl Sessions {
 
     /// What the sessions do that run here, in the order of their process ids.
     pub(crate) fn activity(&self) -> Vec<Activity> {
-        self.all_but(Place::Relayed)
+        self.here_and(Place::Guest)
     }
 
     /// The same for the sessions of this node's clients.
     pub(crate) fn logins(&self) -> Vec<Activity> {
-        self.all_but(Place::Guest)
+        self.here_and(Place::Relayed)
     }
 
-    fn all_but(&self, place: Place) -> Vec<Activity> {
+    fn here_and(&self, place: Place) -> Vec<Activity> {
         let running = self.running();
-        let others = running.by_id.values().filter(|session| session.place != place);
+        let others = running.by_id.values().filter(|it| [Place::Here, place].contains(&it.place));
         let shown: Vec<_> = others.filter_map(Cancellable::shown).collect();
         drop(running);
         shown.into_iter().map(Activity::without_password).collect()
@@ -301,7 +302,12 @@ impl Registration {
         self.change(|session| (session.place, session.interrupter) = (Place::Relayed, None));
     }
 
-    /// The session is back. Its new number is random.
+    /// For a guest.
+    pub(crate) fn set_dormant(&self, is_dormant: bool) {
+        self.change(|it| it.place = if is_dormant { Place::Dormant } else { Place::Guest });
+    }
+
+    /// The session is back. Unless it was dormant here, it has a new, random number.
     pub(crate) fn resume(&mut self, number: u64) {
         self.change(|session| (session.place, session.number) = (Place::Here, number));
         self.number = number;

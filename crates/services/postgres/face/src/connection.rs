@@ -8,7 +8,9 @@ mod batch;
 mod idle_timeout;
 mod login;
 mod moves;
+mod peer;
 mod rare_event;
+mod redirects;
 mod relay;
 mod statements;
 mod turns;
@@ -24,7 +26,6 @@ use crate::message_reader::{MessageReader, ReadError, Received};
 use crate::notifications::Inbox;
 use crate::turn_apart::TurnApart;
 use crate::wire::backend::{self, Severity};
-use crate::wire::frontend::FrontendMessage::{CopyData, CopyDone, CopyFail};
 use crate::wire::frontend::{FrontendMessage, Malformed};
 use crate::wire::startup_packet::Startup;
 use answer::Answer;
@@ -94,6 +95,15 @@ pub(crate) struct Connection {
     /// Set if the stream leads to a gateway, and not to the client.
     guest: Option<moves::Guest>,
     move_pause: Option<moves::MovePause>,
+    dormant: Option<Box<redirects::Dormant>>,
+}
+
+/// Where a session goes on.
+enum Next {
+    Here(Box<Returned>),
+    Away(Box<Relay>),
+    /// Its client has left.
+    Left,
 }
 
 impl Connection {
@@ -130,6 +140,7 @@ impl Connection {
             trace_parent: None,
             guest: None,
             move_pause: None,
+            dormant: None,
         })
     }
 
@@ -158,14 +169,14 @@ impl Connection {
     async fn serve_session(&mut self, here: Returned) -> Result<(), Ended> {
         let grace = RareEvent::new(grace(self.node.clone()));
         let served = async {
-            let mut next = Some(here);
-            while let Some(here) = next {
-                next = match self.messages(here).await? {
-                    Some(relay) => Box::pin(self.relay(relay)).await?,
-                    None => None,
+            let mut next = Next::Here(Box::new(here));
+            loop {
+                next = match next {
+                    Next::Here(here) => self.messages(here).await?,
+                    Next::Away(relay) => Box::pin(self.relay(relay)).await?,
+                    Next::Left => return Ok(()),
                 };
             }
-            Ok(())
         };
         tokio::select! {
             biased;
@@ -198,12 +209,11 @@ impl Connection {
         }
     }
 
-    /// Returns the relay if another node has taken the session over, and `None` if its client has
-    /// left.
-    async fn messages(&mut self, here: Returned) -> Result<Option<Box<Relay>>, Ended> {
-        let Returned { mut runner, session, mut skips_to_sync } = here;
+    /// Answers messages for as long as the session runs at this node.
+    async fn messages(&mut self, here: Box<Returned>) -> Result<Next, Ended> {
+        let Returned { runner: mut own_runner, session, mut skips_to_sync } = *here;
         // The session ends before its runner.
-        let (runner, mut session) = (&mut runner, session);
+        let (runner, mut session) = (&mut own_runner, session);
         let (mut alarms, mut is_ready) = (self.alarms(), !skips_to_sync);
         let (mut has_synced, mut has_bound) = (false, false);
         loop {
@@ -211,20 +221,21 @@ impl Connection {
             if std::mem::take(&mut is_ready)
                 && let Some(relay) = self.try_to_move(runner, &mut session).await
             {
-                return Ok(Some(relay));
+                return Ok(Next::Away(relay));
             }
+            self.reader.begin_request(runner.is_routed());
             let Some(received) =
                 self.next_message(runner, IdleTimeout::of(&session), &mut alarms).await?
             else {
                 Box::pin(self.report_last_changes(runner, &mut session)).await;
-                return Ok(None);
+                return Ok(Next::Left);
             };
             is_ready = matches!(received.message, FrontendMessage::Sync)
                 || (matches!(received.message, FrontendMessage::Query(_)) && !skips_to_sync);
             let is_synced = std::mem::take(&mut has_synced);
             match received.message {
                 FrontendMessage::Terminate => {
-                    return Box::pin(self.report_end()).await.map(|()| None);
+                    return Box::pin(self.report_end()).await.map(|()| Next::Left);
                 }
                 FrontendMessage::Sync => {
                     skips_to_sync = false;
@@ -236,7 +247,9 @@ impl Connection {
                 _ if skips_to_sync => {}
                 FrontendMessage::Query(text) => {
                     session = self.answer(runner, session, Request::Query { text }).await?.0;
-                    self.ready(runner, &mut session).await?;
+                    if !runner.is_redirected() {
+                        self.ready(runner, &mut session).await?;
+                    }
                 }
                 FrontendMessage::Extended(mut request) => {
                     // A large message gives its memory back before its statement runs.
@@ -254,19 +267,34 @@ impl Connection {
                     }
                 }
                 FrontendMessage::Flush if has_bound => self.flush().await?,
-                FrontendMessage::Flush => self.flush_prepared(runner, &mut session).await?,
-                // The rest of a COPY that has failed.
-                CopyData(_) | CopyDone | CopyFail(_) => {}
-                FrontendMessage::FunctionCall => {
-                    let error = Error::unsupported("calling a function by its number");
-                    backend::put_error(&mut self.out, Severity::Error, &error);
-                    self.ready(runner, &mut session).await?;
-                }
-                FrontendMessage::Password(_) => {
-                    let why = "a password was sent after the login";
-                    return Err(self.dismiss(state::PROTOCOL_VIOLATION, why).await);
-                }
+                other => Box::pin(self.answer_rare(runner, &mut session, other)).await?,
             }
+            if let Some(redirect) = runner.take_redirect() {
+                let here = Returned { session, runner: own_runner, skips_to_sync };
+                return Box::pin(self.redirect(here, redirect)).await;
+            }
+        }
+    }
+
+    async fn answer_rare(
+        &mut self,
+        runner: &mut SessionRunner,
+        session: &mut Session,
+        message: FrontendMessage,
+    ) -> Result<(), Ended> {
+        match message {
+            FrontendMessage::Flush => self.flush_prepared(runner, session).await,
+            FrontendMessage::FunctionCall => {
+                let error = Error::unsupported("calling a function by its number");
+                backend::put_error(&mut self.out, Severity::Error, &error);
+                self.ready(runner, session).await
+            }
+            FrontendMessage::Password(_) => {
+                let why = "a password was sent after the login";
+                Err(self.dismiss(state::PROTOCOL_VIOLATION, why).await)
+            }
+            // The rest of a COPY that has failed.
+            _ => Ok(()),
         }
     }
 

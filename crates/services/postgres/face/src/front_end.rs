@@ -126,6 +126,13 @@ impl PostgresFace {
         self
     }
 
+    /// `None` leaves the choice to the cluster's age: see [`Tables::route_spread_databases`].
+    #[must_use]
+    pub fn with_split_databases(self, is_wanted: Option<bool>) -> PostgresFace {
+        is_wanted.into_iter().for_each(|it| self.shared.tables.route_spread_databases(it));
+        self
+    }
+
     /// Runs at most so many long statements at once.
     #[must_use]
     pub fn with_threads(
@@ -254,10 +261,11 @@ async fn serve_guests(node: NodeHandle, shared: Arc<Shared>, limit: ConnectionLi
         accepting = Box::pin(node.accept_stream());
         // Without room here, the session stays at its gateway.
         let Some(permit) = limit.try_acquire() else { continue };
-        let (node, shared) = (node.clone(), Arc::clone(&shared));
+        let (node, shared, limit) = (node.clone(), Arc::clone(&shared), limit.clone());
         guests.spawn(async move {
-            let serve =
-                async || Connection::new(node, shared, stream)?.serve_guest(member, received).await;
+            let serve = async || {
+                Connection::new(node, shared, stream)?.serve_guest(member, received, limit).await
+            };
             if let Err(Ended(why)) = serve().await {
                 tracing::debug!(%member, "a session of another node ended: {why}");
             }

@@ -73,3 +73,7 @@ pub(crate) const MOVE_TIMEOUT: Duration = Duration::from_secs(1);
 /// A session that could not move stays for so long. The pause doubles up to the second value.
 pub(crate) const MOVE_PAUSE: Duration = Duration::from_millis(100);
 pub(crate) const MOVE_PAUSE_MAX: Duration = Duration::from_secs(30);
+/// A gateway wakes no session that has been dormant at another node for longer …
+pub(crate) const DORMANT_PEER: Duration = Duration::from_secs(30);
+/// … and that node ends it after this time.
+pub(crate) const DORMANT_GUEST: Duration = Duration::from_secs(120);

@@ -28,6 +28,9 @@ pub(crate) struct MessageReader {
     budget: Arc<RequestBudget>,
     /// All bytes that it has read.
     read_bytes: u64,
+    /// The messages of the current request, if it may have to be read again.
+    recorded: Vec<Bytes>,
+    is_recording: bool,
 }
 
 /// A message with its share of the memory.
@@ -67,7 +70,38 @@ pub(crate) fn message_bytes_max(budget: &RequestBudget) -> usize {
 
 impl MessageReader {
     pub(crate) fn new(budget: Arc<RequestBudget>) -> MessageReader {
-        MessageReader { received: BytesMut::new(), allocated: 0, budget, read_bytes: 0 }
+        let (received, recorded) = Default::default();
+        MessageReader {
+            received,
+            allocated: 0,
+            budget,
+            read_bytes: 0,
+            recorded,
+            is_recording: false,
+        }
+    }
+
+    /// Must come before a request. If it is recorded, [`MessageReader::put_back`] can undo its
+    /// reads.
+    pub(crate) fn begin_request(&mut self, is_recorded: bool) {
+        self.recorded.clear();
+        self.is_recording = is_recorded;
+    }
+
+    /// The request is whole. What its COPY reads is not recorded.
+    pub(crate) fn end_request(&mut self) {
+        self.is_recording = false;
+    }
+
+    pub(crate) fn can_put_back(&self) -> bool {
+        !self.recorded.is_empty()
+    }
+
+    pub(crate) fn put_back(&mut self) {
+        let mut received = BytesMut::with_capacity(READ_BYTES);
+        self.recorded.drain(..).for_each(|message| received.extend_from_slice(&message));
+        received.extend_from_slice(&self.received);
+        (self.allocated, self.received) = (received.capacity(), received);
     }
 
     /// The type of the next message, if it has arrived.
@@ -104,6 +138,9 @@ impl MessageReader {
             };
             requests.push(request);
             start += 1 + length;
+        }
+        if self.is_recording && !self.recorded.is_empty() {
+            self.recorded.push(taken);
         }
         true
     }
@@ -254,6 +291,10 @@ impl MessageReader {
         if length > KEPT_BYTES {
             // What follows would keep the whole buffer.
             self.received = BytesMut::from(&self.received[..]);
+        }
+        // A large one has a share of the memory, which it gives back once it is answered.
+        if self.is_recording && length <= AHEAD_BYTES {
+            self.recorded.push(message.clone());
         }
         let kind = message.get_u8();
         message.advance(HEAD - 1);

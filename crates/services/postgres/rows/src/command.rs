@@ -3,7 +3,9 @@
 
 use crate::commit::{Commit, Holder, Parts, Read, Staged, Timestamp, Write};
 use crate::fence::RepairCommand;
-use crate::limits::{LEVEL_4_STORAGE, LOCK_MARKS_LEVEL, PIECES_LEVEL, REPAIR_LEVEL, STAGES_LEVEL};
+use crate::limits::{
+    LEVEL_4_STORAGE, LOCK_MARKS_LEVEL, PIECES_LEVEL, REPAIR_LEVEL, STAGES_LEVEL, STAMPS_LEVEL,
+};
 use crate::lock_mark::is_lock_mark;
 use crate::piece::is_piece;
 use crate::reservations::Reservation;
@@ -65,6 +67,10 @@ pub enum Command {
     Shard(ShardCommand),
     Stage(StageCommand),
     Repair(RepairCommand),
+    /// A `Commit`, `Decide`, `Resolve` or `Advance` whose sender has got this stamp.
+    Stamped(Timestamp, Box<Command>),
+    /// Gives the counter of stamps a new block, which reaches above this timestamp.
+    ReserveStamps(Timestamp),
 }
 
 const COMMIT: u8 = 80;
@@ -77,6 +83,8 @@ const FORGET: u8 = 86;
 const ADVANCE: u8 = 87;
 const HOLD: u8 = 105;
 const HOLD_FOR_DELETION: u8 = 106;
+const STAMPED: u8 = 107;
+const RESERVE_STAMPS: u8 = 108;
 
 /// The answer to a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -104,6 +112,10 @@ pub enum Outcome {
     Staged(StageHolder),
     /// The group has too many stages for a further one.
     Crowded,
+    /// The commit needs a stamp above this timestamp. Nothing was written.
+    Ahead(Timestamp),
+    /// The block of stamps begins here.
+    Stamps(Timestamp),
 }
 
 const COMMITTED: u8 = 1;
@@ -118,6 +130,8 @@ const ELSEWHERE: u8 = 9;
 const RESERVED: u8 = 10;
 const STAGED: u8 = 11;
 const CROWDED: u8 = 12;
+const AHEAD: u8 = 13;
+const STAMPS: u8 = 14;
 
 const HAS_PARTS: u8 = 1;
 const HAS_STAGE: u8 = 2;
@@ -159,6 +173,14 @@ impl Outcome {
                 out.put_u64(*began);
             }
             Outcome::Crowded => out.put_u8(CROWDED),
+            Outcome::Ahead(clock) => {
+                out.put_u8(AHEAD);
+                out.put_u64(clock.0);
+            }
+            Outcome::Stamps(start) => {
+                out.put_u8(STAMPS);
+                out.put_u64(start.0);
+            }
         }
         out.freeze()
     }
@@ -190,6 +212,8 @@ impl Outcome {
                 began: get_u64(input)?,
             }),
             CROWDED => Outcome::Crowded,
+            AHEAD => Outcome::Ahead(Timestamp(get_u64(input)?)),
+            STAMPS => Outcome::Stamps(Timestamp(get_u64(input)?)),
             _ => return Err(DecodeError("its answer is unknown")),
         };
         if bytes.is_empty() { Ok(outcome) } else { Err(DecodeError("bytes follow its end")) }
@@ -278,6 +302,24 @@ pub(crate) fn put_writes(out: &mut BytesMut, writes: &[Write]) {
 }
 
 impl Command {
+    /// The same command with this stamp, if there is one.
+    #[must_use]
+    pub fn stamped(self, stamp: Option<Timestamp>) -> Command {
+        match stamp {
+            Some(stamp) => Command::Stamped(stamp, Box::new(self)),
+            None => self,
+        }
+    }
+
+    /// The command within a stamped one, or this one.
+    #[must_use]
+    pub fn unstamped(&self) -> &Command {
+        match self {
+            Command::Stamped(_, command) => command,
+            command => command,
+        }
+    }
+
     /// Reads a command.
     ///
     /// # Errors
@@ -308,6 +350,14 @@ impl Command {
             }
             FORGET => Command::Forget(get_list(input, get_u128)?),
             ADVANCE => Command::Advance(Timestamp(get_u64(input)?)),
+            STAMPED => {
+                let stamp = Timestamp(get_u64(input)?);
+                if !matches!(input.first(), Some(&(COMMIT | DECIDE | RESOLVE | ADVANCE))) {
+                    return Err(DecodeError("this command takes no stamp"));
+                }
+                Command::decode(std::mem::take(input))?.stamped(Some(stamp))
+            }
+            RESERVE_STAMPS => Command::ReserveStamps(Timestamp(get_u64(input)?)),
             RepairCommand::CODE => Command::Repair(RepairCommand::decode(input)?),
             code if StageCommand::CODES.contains(&code) => {
                 Command::Stage(StageCommand::decode(code, input)?)
@@ -327,8 +377,9 @@ impl Proposable for Command {
     /// Readers need the others, also to get past transactions that were under way.
     fn changes_data(&self) -> bool {
         !matches!(
-            self,
+            self.unstamped(),
             Command::Advance(_)
+                | Command::ReserveStamps(_)
                 | Command::Hold { .. }
                 | Command::Decide { at: None, .. }
                 | Command::Resolve { .. }
@@ -386,13 +437,22 @@ impl Proposable for Command {
             Command::Shard(command) => command.encode(out),
             Command::Stage(command) => command.encode(out),
             Command::Repair(command) => command.encode(out),
+            Command::Stamped(stamp, command) => {
+                out.put_u8(STAMPED);
+                out.put_u64(stamp.0);
+                command.encode(out);
+            }
+            Command::ReserveStamps(above) => {
+                out.put_u8(RESERVE_STAMPS);
+                out.put_u64(above.0);
+            }
         }
     }
 
     fn weight(&self) -> usize {
         const FIXED: usize = 64;
         FIXED
-            + match self {
+            + match self.unstamped() {
                 Command::Commit(commit) | Command::Prepare { commit, .. } => commit.weight(),
                 Command::Part { writes, .. } => writes.iter().map(Write::weight).sum(),
                 Command::Forget(transactions) => 16 * transactions.len(),
@@ -404,7 +464,7 @@ impl Proposable for Command {
     }
 
     fn needs(&self) -> Needs {
-        let takes_space = match self {
+        let takes_space = match self.unstamped() {
             Command::Commit(commit) | Command::Prepare { commit, .. } => {
                 commit.parts.is_some_and(|parts| parts.count > 0) || !commit.only_removes()
             }
@@ -417,6 +477,7 @@ impl Proposable for Command {
         };
         let is_leaders = matches!(self, Command::MoveHorizon(_));
         let feature_level = match self {
+            Command::Stamped(..) | Command::ReserveStamps(_) => STAMPS_LEVEL,
             Command::Shard(command) => command.feature_level(),
             Command::Stage(_)
             | Command::Commit(Commit { stage: Some(_), .. })
@@ -485,6 +546,8 @@ mod tests {
             Outcome::Reserved(Reservation { transaction: 9, group: decided_in, renewed: at }),
             Outcome::Staged(StageHolder { transaction: 9, group: decided_in, began: 3 }),
             Outcome::Crowded,
+            Outcome::Ahead(at),
+            Outcome::Stamps(at),
         ];
         for answer in answers {
             let bytes = answer.encode();

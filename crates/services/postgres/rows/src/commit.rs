@@ -42,6 +42,12 @@ pub fn is_movable(key: &[u8]) -> bool {
     key >= &FIXED_STORAGES.to_be_bytes()[..] || key.starts_with(&SEQUENCE_STORAGE.to_be_bytes())
 }
 
+/// Whether this row belongs to a table or an index.
+#[must_use]
+pub fn is_table_row(key: &[u8]) -> bool {
+    key >= &FIXED_STORAGES.to_be_bytes()[..] && !key.starts_with(&DATABASE_PREFIX)
+}
+
 /// A transaction over several groups that is prepared and not resolved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Holder {

@@ -170,6 +170,8 @@ impl RowMachine {
         }
         main.clock = main.clock.max(clock);
         (main.horizon, main.shared) = (main.clock, main.clock);
+        // The first group may have lost the counter's last blocks.
+        main.stamps.known = Timestamp(0);
         // A replica that has missed the repair counts as torn if it is revived later.
         main.forgotten.extend(groups.iter().map(|group| (*group, clock)));
         main.places = main.places.wrapping_add(PLACES_SKIPPED);

@@ -48,12 +48,15 @@ mod snapshot;
 mod span;
 mod staged_key;
 mod stages;
+mod stamps;
 mod two_phase;
 mod version;
 pub mod wanted;
 
 pub use command::{Command, Outcome};
-pub use commit::{Commit, Holder, Parts, Read, Staged, Timestamp, Write, is_movable, is_shared};
+pub use commit::{
+    Commit, Holder, Parts, Read, Staged, Timestamp, Write, is_movable, is_shared, is_table_row,
+};
 pub use commit_feed::{Feed, FeedPosition, Lookahead};
 pub use deleted_runs::DeletedRuns;
 pub use fence::{ChangeList, FENCED, Fence, RepairCommand, RepairStep, Rollback};
@@ -71,3 +74,4 @@ pub use shards::shard_table::{Place, Shard, ShardTable};
 pub use span::Span;
 pub use staged_key::{Intent, StagedKey};
 pub use stages::{StageCommand, StageEntry, StageHolder, StageState, StageStatus};
+pub use stamps::{stamp_block, stamp_step};

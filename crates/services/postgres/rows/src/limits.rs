@@ -68,6 +68,12 @@ pub const PIECES_LEVEL: u32 = 7;
 pub const LOCK_MARKS_LEVEL: u32 = 8;
 /// The feature level from which databases have homes, and sequences move with them.
 pub const HOMES_LEVEL: u32 = 8;
+/// The feature level from which commits and snapshots of spread databases take stamps.
+pub const STAMPS_LEVEL: u32 = 8;
+/// Timestamps from one stamp to the next. A group can log so many entries under one stamp.
+pub const STAMP_STEP: usize = 1 << 16;
+/// Stamps that the counter gives out for each entry that it logs.
+pub const STAMPS_PER_BLOCK: u64 = 1 << 16;
 /// Keys in one entry of a stage. A transaction with more is staged.
 pub const STAGED_KEYS: usize = 2_000;
 /// The same in bytes. A larger row is an entry of its own.

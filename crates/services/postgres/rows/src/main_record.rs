@@ -3,6 +3,7 @@
 use crate::command::{get_list, put_list};
 use crate::commit::Timestamp;
 use crate::fence::RepairState;
+use crate::stamps::Stamps;
 use bytes::{BufMut, Bytes, BytesMut};
 use clocks::GroupId;
 use std::collections::BTreeMap;
@@ -32,6 +33,8 @@ pub(crate) struct MainRecord {
     pub(crate) stages: Vec<u128>,
     /// Stored only if it is not empty.
     pub(crate) repair: RepairState,
+    /// Stored only if one of them is set.
+    pub(crate) stamps: Stamps,
 }
 
 impl MainRecord {
@@ -55,6 +58,11 @@ impl MainRecord {
             } else {
                 RepairState::decode(input)?
             },
+            stamps: if input.is_empty() {
+                Stamps::default()
+            } else {
+                Stamps { known: Timestamp(get_u64(input)?), reserved: Timestamp(get_u64(input)?) }
+            },
         };
         if record.is_empty() { Ok(main) } else { Err(DecodeError("a main record is too long")) }
     }
@@ -71,11 +79,16 @@ impl MainRecord {
         put_count(&mut out, self.groups.len());
         self.groups.iter().for_each(|group| out.put_u32(group.0));
         put_timestamps(&mut out, &self.forgotten);
-        if !self.stages.is_empty() || !self.repair.is_empty() {
+        let has_stamps = self.stamps != Stamps::default();
+        if !self.stages.is_empty() || !self.repair.is_empty() || has_stamps {
             put_list(&mut out, &self.stages, |out, transaction| out.put_u128(*transaction));
         }
-        if !self.repair.is_empty() {
+        if !self.repair.is_empty() || has_stamps {
             self.repair.encode(&mut out);
+        }
+        if has_stamps {
+            out.put_u64(self.stamps.known.0);
+            out.put_u64(self.stamps.reserved.0);
         }
         out.freeze()
     }

@@ -67,7 +67,7 @@ pub struct Committed {
 /// Holds a snapshot of the engine, so drop it soon. Another reader can go on at the same timestamp.
 pub struct Reader {
     pub(crate) view: StateView,
-    main: MainRecord,
+    pub(crate) main: MainRecord,
     stages: OnceLock<Stages>,
 }
 

@@ -284,6 +284,8 @@ impl RowMachine {
         // Later departures have later timestamps.
         self.main.clock = until.max(self.shards.last_departure());
         self.main.shared = self.main.shared.min(until);
+        // The first group may have been saved before the counter came so far.
+        self.main.stamps.known = Timestamp(0);
         let common = self.main.decided.values_mut().chain(self.main.forgotten.values_mut());
         common.for_each(|at| *at = until.min(*at));
         self.recent = RecentChanges::from(self.main.clock);

@@ -163,8 +163,61 @@ pub(crate) struct VersionWriter {
 }
 
 impl RowMachine {
-    fn commit(&mut self, batch: &mut Batch, commit: Commit) -> Result<Outcome, Stop> {
-        let (start, parts, stage) = (commit.start(), commit.parts, commit.stage);
+    pub(crate) fn execute(&mut self, batch: &mut Batch, command: Command) -> Result<Outcome, Stop> {
+        Ok(match command {
+            Command::Commit(commit) => self.commit(batch, commit, Timestamp(0))?,
+            Command::Part { transaction, number, writes } => {
+                let key = key_layout::part(batch.layout, transaction, number);
+                self.keep_part(batch, key, &writes);
+                Outcome::Done
+            }
+            Command::MoveHorizon(horizon) => {
+                self.move_horizon(batch, horizon.min(self.main.clock));
+                Outcome::Done
+            }
+            Command::Prepare { transaction, decided_in, participants, commit } => {
+                self.prepare(batch, (transaction, decided_in), participants, commit)?
+            }
+            Command::Decide { transaction, start, at } => {
+                self.decide(batch, transaction, start, at)?
+            }
+            Command::Resolve { transaction, at } => {
+                self.resolve(batch, transaction, at)?;
+                Outcome::Done
+            }
+            Command::Forget(transactions) => {
+                self.forget(batch, &transactions)?;
+                Outcome::Done
+            }
+            Command::Advance(clock) => {
+                self.main.clock = self.main.clock.max(clock);
+                batch.hash.note("advanced", &self.main.clock.0.to_be_bytes());
+                Outcome::Done
+            }
+            Command::Hold { member, at, .. } => {
+                self.hold_snapshot(batch, member, at);
+                Outcome::Done
+            }
+            Command::Repair(command) => self.repair(batch, command)?,
+            Command::Shard(command) => self.shard(batch, command)?,
+            Command::Stage(command) => {
+                let outcome = self.stage(batch, command)?;
+                self.main.stages = self.stages.transactions();
+                outcome
+            }
+            Command::Stamped(stamp, command) => self.apply_stamped(batch, stamp, *command)?,
+            Command::ReserveStamps(above) => self.reserve_stamps(batch, above),
+        })
+    }
+
+    /// The commit gets a timestamp above `floor`.
+    pub(crate) fn commit(
+        &mut self,
+        batch: &mut Batch,
+        commit: Commit,
+        floor: Timestamp,
+    ) -> Result<Outcome, Stop> {
+        let (start, parts, stage) = (commit.start().max(floor), commit.parts, commit.stage);
         match self.check(batch, commit, &[])? {
             Ok(writes) => {
                 parts.iter().for_each(|parts| self.reservations.end(batch, parts.transaction));
@@ -415,48 +468,7 @@ impl Machine for RowMachine {
         if !self.main.repair.admits(&command) {
             return Err(FENCED.into());
         }
-        let outcome = match command {
-            Command::Commit(commit) => self.commit(batch, commit)?,
-            Command::Part { transaction, number, writes } => {
-                let key = key_layout::part(batch.layout, transaction, number);
-                self.keep_part(batch, key, &writes);
-                Outcome::Done
-            }
-            Command::MoveHorizon(horizon) => {
-                self.move_horizon(batch, horizon.min(self.main.clock));
-                Outcome::Done
-            }
-            Command::Prepare { transaction, decided_in, participants, commit } => {
-                self.prepare(batch, (transaction, decided_in), participants, commit)?
-            }
-            Command::Decide { transaction, start, at } => {
-                self.decide(batch, transaction, start, at)?
-            }
-            Command::Resolve { transaction, at } => {
-                self.resolve(batch, transaction, at)?;
-                Outcome::Done
-            }
-            Command::Forget(transactions) => {
-                self.forget(batch, &transactions)?;
-                Outcome::Done
-            }
-            Command::Advance(clock) => {
-                self.main.clock = self.main.clock.max(clock);
-                batch.hash.note("advanced", &self.main.clock.0.to_be_bytes());
-                Outcome::Done
-            }
-            Command::Hold { member, at, .. } => {
-                self.hold_snapshot(batch, member, at);
-                Outcome::Done
-            }
-            Command::Repair(command) => self.repair(batch, command)?,
-            Command::Shard(command) => self.shard(batch, command)?,
-            Command::Stage(command) => {
-                let outcome = self.stage(batch, command)?;
-                self.main.stages = self.stages.transactions();
-                outcome
-            }
-        };
+        let outcome = self.execute(batch, command)?;
         self.main.held = self.held.len() as u32;
         Ok(Parcel::new(outcome))
     }

@@ -34,6 +34,7 @@ pub(crate) mod stored_text;
 pub(crate) mod system;
 pub(crate) mod system_views;
 pub(crate) mod temporary;
+pub(crate) mod tenant_keys;
 mod visibility;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -15,6 +15,7 @@ mod grants;
 mod inner_statements;
 mod locking;
 mod login;
+mod narrow;
 mod numbers;
 mod other_changes;
 mod query_snapshot;
@@ -55,6 +56,7 @@ use self::locking::LockManager;
 pub(crate) use self::locking::{
     ChangedRows, Claim, TableLock, TableMode, TableUse, is_interruption, locks_rows, not_available,
 };
+pub(crate) use self::narrow::WideBackoff;
 use self::numbers::Numbers;
 pub(crate) use self::query_snapshot::QuerySnapshot;
 use self::roles::SessionRoles;
@@ -267,6 +269,7 @@ impl Context {
         self.transaction.is_snapshot_used |= uses_snapshot && self.has_snapshot();
         self.locker().forget_guess();
         self.locks.end_restarts();
+        self.end_narrow();
     }
 
     /// Begins to run a statement, for the first time or again after a wait.
@@ -352,6 +355,7 @@ impl Context {
 
     pub(crate) fn provide_snapshot(&mut self, snapshot: Arc<dyn RowSnapshot>) {
         self.locks.forbid_guess();
+        self.waits.narrow.note_snapshot(snapshot.scope());
         // A snapshot that has failed has the greatest timestamp.
         let (at, first) = (snapshot.timestamp(), &mut self.transaction.first_snapshot);
         *first = Some(first.map_or(at, |first| first.min(at)));

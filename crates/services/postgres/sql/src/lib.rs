@@ -85,6 +85,7 @@ mod write;
 pub use access::{Account, AccountChange, Accounts, Password, ScramSecret};
 pub use activity::{Activity, ClusterActivity, Encryption, StatementCost, TlsDetails};
 pub use catalog::SharedCatalogs;
+pub use catalog::tenant_keys::tenant_keys;
 pub use command::CopyStep;
 pub use context::Clock;
 pub use context::effects::notifications::RENAME_CHANNEL;
@@ -93,6 +94,7 @@ pub use outcome::spill_error;
 pub use outside::{Outside, Reach, StoredStart, WorkflowStart};
 pub use session::checkpoint::{BlockEffect, Checkpoint, LostBlock, block_effects};
 pub use session::statement_cache::StatementCache;
+pub use session::withdrawal::Intent;
 pub use session::{Login, Session};
 pub use settings::{PostgresVersion, Server, SessionRoute, Timeout};
 pub use sql_types::error::{Error, ErrorFields, SqlState, state};
@@ -101,8 +103,8 @@ pub use statistics::{
     OtherNodes, Report, SampledPlan, StatementCosts, Statistics, StatisticsRequest,
 };
 pub use step::{
-    Answer, ColumnDescription, CommitKind, DataRow, Format, Need, Notice, Outcome, Request,
-    ShardMove, StatementThread, Step, TransactionStatus, Wait, WaitTerms,
+    Answer, ColumnDescription, CommitKind, DataRow, Format, MovingRows, Need, Notice, Outcome,
+    Request, ShardMove, StatementThread, Step, TransactionStatus, Wait, WaitTerms,
 };
 pub use stored_tables::related_tables::{
     Family, database_named, database_numbers, database_rows, families,

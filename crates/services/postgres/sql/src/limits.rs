@@ -125,6 +125,12 @@ pub const TABLE_LOCK_RESTARTS: u32 = 8;
 /// The same for locks of rows.
 pub const ROW_LOCK_RESTARTS: u32 = 4;
 
+/// How many snapshots of single groups a statement gets before it takes a wide one.
+pub const NARROW_SNAPSHOTS: u8 = 8;
+
+/// A query with more rows needs a wide snapshot, so that it can send them as it reads.
+pub const NARROW_ROWS: usize = 1000;
+
 /// New keys whose locks a statement with effects asks for at once.
 pub const DEFERRED_KEYS: usize = 2000;
 /// Rows of a COPY whose locks are asked for at once.

@@ -83,6 +83,7 @@ impl From<Unready> for Fail {
                 .hint("The transaction was open for too long: old versions of rows are gone.")
                 .into(),
             Unready::Unsettled => Need::Settle.into(),
+            Unready::TooNarrow => Need::Snapshot.into(),
             Unready::Remote => Need::WaitingThread.into(),
             Unready::Missed => Error::new(state::SERIALIZATION_FAILURE, MISSED_ROWS).into(),
             Unready::Failed(reason) => Error::new(state::IO_ERROR, reason).into(),

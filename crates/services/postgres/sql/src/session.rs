@@ -24,6 +24,7 @@ mod shared_plans;
 pub(crate) mod statement_cache;
 mod statistics;
 mod transaction_block;
+pub(crate) mod withdrawal;
 
 pub(crate) use commands::{answer, inner_plan, prepared_plan, run_named, run_shared};
 
@@ -135,6 +136,8 @@ pub struct Session {
     offered_snapshot: Option<Arc<dyn RowSnapshot>>,
     /// What its gateway was told last, if it has one.
     reported: Option<Box<checkpoint::Reported>>,
+    /// The block that has begun at another node, while the host's history begins within it.
+    arrived_in: Option<Box<withdrawal::SavedBlock>>,
 }
 
 impl Session {
@@ -173,6 +176,7 @@ impl Session {
             placeholders_before: LazySet::default(),
             offered_snapshot: None,
             reported: None,
+            arrived_in: None,
         })
     }
 
@@ -314,6 +318,9 @@ impl Session {
         self.context.statements.begin_history();
         self.context.used_plans.clear();
         self.context.has_moved_held_cursor = false;
+        if self.block.is_none() {
+            self.arrived_in = None;
+        }
     }
 
     /// Whether the requests since [`Session::begin_history`] would mean the same after a rollback.
@@ -329,6 +336,7 @@ impl Session {
         self.context.placeholders = self.placeholders_before.clone();
         self.context.statements.save_unnamed();
         self.context.locks.begin_retry();
+        self.enter_saved_block();
     }
 
     /// The transaction has run again, or the client gets an error after all.

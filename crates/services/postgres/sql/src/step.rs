@@ -161,10 +161,18 @@ pub struct Notice {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ShardMove {
     pub database: u32,
-    /// `None`: the whole database, with its home.
-    pub spans: Option<Vec<Span>>,
+    pub rows: MovingRows,
     /// `None`: another group than now.
     pub to: Option<u32>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum MovingRows {
+    /// All, with the database's home.
+    Database,
+    Spans(Vec<Span>),
+    /// Each of these goes to a group of its own.
+    Ranges(Vec<Vec<Span>>),
 }
 
 /// What the host does next.

@@ -170,6 +170,7 @@ impl Definition {
             Self::Database(change) => change.tag(),
             Self::CreateChangefeed(_) => "CREATE CHANGEFEED",
             Self::SnapshotChangefeed(_) => "ALTER CHANGEFEED",
+            Self::MoveRows(MoveRows { is_index: true, .. }) => "ALTER INDEX",
             Self::MoveRows(_) => "ALTER TABLE",
             Self::Statistics { tag, .. } | Self::DropMissing { tag, .. } => tag,
             Self::Unsupported(_) => "DDL",
@@ -342,16 +343,18 @@ pub struct CreateChangefeed {
     pub parameters: Vec<StorageParameter>,
 }
 
-/// `ALTER TABLE … SPLIT` and `… MOVE`, which move rows between groups.
+/// `ALTER TABLE … SPLIT` and `… MOVE`, which move rows between groups. Indexes have both too.
 #[derive(Clone, Debug)]
 pub struct MoveRows {
     pub table: Name,
+    /// `table` names an index.
+    pub is_index: bool,
     pub rows: MovedRows,
     /// `None`: another group than now.
     pub to: Option<u32>,
 }
 
-/// Rows by their primary key.
+/// Rows by their primary key, or entries by the key of their index.
 #[derive(Clone, Debug)]
 pub enum MovedRows {
     All,

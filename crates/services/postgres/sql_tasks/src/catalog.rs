@@ -3,5 +3,8 @@
 use table_tasks::DatabaseCatalog;
 
 /// For [`table_tasks::Tables::with_databases`], and for repairs.
-pub const DATABASES: DatabaseCatalog =
-    DatabaseCatalog { numbers: sql::database_numbers, rows: sql::database_rows };
+pub const DATABASES: DatabaseCatalog = DatabaseCatalog {
+    numbers: sql::database_numbers,
+    rows: sql::database_rows,
+    tenant_keys: sql::tenant_keys,
+};

@@ -94,6 +94,12 @@ pub trait Client: Send {
         ends_at: Option<Monotonic>,
     ) -> impl Future<Output = Result<Apart, Self::Ended>> + Send;
 
+    /// Whether the request can be sent to another node instead: see
+    /// [`SessionRunner::take_redirect`](crate::SessionRunner::take_redirect).
+    fn accepts_redirect(&self) -> bool {
+        false
+    }
+
     /// Lets another statement work in the place of the one that waits. Returns false if too many
     /// wait already.
     fn yield_place(&mut self) -> bool {

@@ -4,6 +4,9 @@
 //! lives at one node at a time. The gateway keeps its checkpoint (`sql`), which the other node's
 //! reports keep current. Between two transactions, the gateway can reopen the session from that.
 //!
+//! In a spread database, a node may *redirect* a request to the leader of its rows. The session
+//! stays dormant where it was, and the gateway collects the changes that it misses there.
+//!
 //! If the other node is lost, the requests without an answer decide what happens:
 //!
 //! | The session                  | Result                                                      |
@@ -16,7 +19,7 @@
 //! Invariant: a request that may have committed is never sent again. Not here: connections and
 //! messages (the face).
 
-use crate::limits::{GATEWAY_PROBES, PROBE_INTERVAL, UNREACHABLE};
+use crate::limits::{GATEWAY_PROBES, MISSED_STATEMENTS_MAX, PROBE_INTERVAL, UNREACHABLE};
 use clocks::{GroupId, NodeId};
 use mutants::{Bug, planted};
 use sql::{
@@ -36,6 +39,14 @@ pub struct Report {
     pub changes: Option<Checkpoint>,
 }
 
+/// What the node says that has withdrawn a request.
+#[derive(Clone, Debug)]
+pub struct Redirect {
+    /// The leader of the report's group, as far as that node knows.
+    pub node: NodeId,
+    pub report: Report,
+}
+
 /// What a gateway knows of one session.
 #[derive(Debug)]
 pub struct Gateway {
@@ -45,6 +56,8 @@ pub struct Gateway {
     status: TransactionStatus,
     is_pinned: bool,
     group: Option<GroupId>,
+    /// By the nodes where the session is dormant: what has changed since.
+    missed: BTreeMap<NodeId, Checkpoint>,
 }
 
 /// What becomes of a session whose node is lost.
@@ -78,9 +91,11 @@ struct Replay<'a> {
 }
 
 impl Gateway {
-    pub(crate) fn new(checkpoint: Checkpoint, group: GroupId, node: NodeId) -> Gateway {
-        let status = TransactionStatus::Idle;
-        Gateway { node, checkpoint, status, is_pinned: false, group: Some(group) }
+    /// For an idle session that is about to run at this node.
+    #[must_use]
+    pub fn new(checkpoint: Checkpoint, group: Option<GroupId>, node: NodeId) -> Gateway {
+        let (status, missed) = (TransactionStatus::Idle, BTreeMap::new());
+        Gateway { node, checkpoint, status, is_pinned: false, group, missed }
     }
 
     /// Where the session runs.
@@ -117,11 +132,31 @@ impl Gateway {
 
     /// `is_ready` says that the client is told the status too, with the end of an answer.
     pub fn note_report(&mut self, report: Report, is_ready: bool) {
-        report.changes.into_iter().for_each(|changes| self.checkpoint.apply(changes));
+        report.changes.into_iter().for_each(|changes| self.note_changes(changes));
         (self.is_pinned, self.group) = (report.is_pinned, report.group);
         if is_ready {
             self.status = report.status;
         }
+    }
+
+    pub fn note_changes(&mut self, changes: Checkpoint) {
+        if !planted(Bug::DormantSessionMissesChanges) {
+            self.missed.retain(|_, missed| missed.merge(&changes) <= MISSED_STATEMENTS_MAX);
+        }
+        self.checkpoint.apply(changes);
+    }
+
+    /// The session is dormant at its node now. [`Gateway::go_to`] must follow.
+    pub fn note_redirect(&mut self, report: Report) {
+        self.note_report(report, true);
+        self.missed.insert(self.node, Checkpoint::default());
+    }
+
+    /// Returns the changes that [wake](sql::Session::wake) the session at this node. `None`: it has
+    /// to be opened there.
+    pub fn go_to(&mut self, node: NodeId) -> Option<Checkpoint> {
+        self.node = node;
+        self.missed.remove(&node).map(|missed| missed.with_values_of(&self.checkpoint))
     }
 
     /// Whether the session has to leave its node before its next request. All earlier ones must be
@@ -263,7 +298,7 @@ mod tests {
     use TransactionStatus::{Failed, Idle, Open};
 
     fn gateway(status: TransactionStatus, is_pinned: bool) -> Gateway {
-        let mut gateway = Gateway::new(Checkpoint::default(), GroupId(17), NodeId(1));
+        let mut gateway = Gateway::new(Checkpoint::default(), Some(GroupId(17)), NodeId(1));
         gateway.note_report(Report { status, is_pinned, group: None, changes: None }, true);
         gateway
     }

@@ -24,7 +24,7 @@ mod table_answers;
 pub use catalog::DATABASES;
 pub use client::{Apart, Certainty, Client, Length, Right, Turn};
 pub use feed_copier::{BudgetCheck, FeedCopier};
-pub use gateway::{Gateway, Loss, LostAnswer, Report, gateway_loss, is_lost};
+pub use gateway::{Gateway, Loss, LostAnswer, Redirect, Report, gateway_loss, is_lost};
 pub use limits::PROBE_INTERVAL;
 pub use own_session::OwnSession;
 pub use runner::{Answered, SessionRunner, passed};

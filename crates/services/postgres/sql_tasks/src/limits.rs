@@ -24,6 +24,8 @@ pub(crate) const FREED_LOCKS: Duration = Duration::from_millis(500);
 pub(crate) const ASKS_IN_A_ROW: usize = 16;
 /// How long a session waits for a lock before it looks again.
 pub(crate) const LOCK_WAIT: Duration = Duration::from_millis(sql::limits::LOCK_WAIT_MILLIS);
+/// After so long, a session that waits at one of several keepers looks for a deadlock among them.
+pub(crate) const DEADLOCK_SEARCH: Duration = Duration::from_millis(50);
 
 /// Bytes by which a transaction may lengthen an existing row although its budget is used up: enough
 /// to mark a job as done.
@@ -53,3 +55,10 @@ pub(crate) const UNREACHABLE: Duration = Duration::from_secs(10);
 /// A session ends once its gateway has failed so many probes, one a second. That is before the
 /// gateway gives up a node that still leads.
 pub(crate) const GATEWAY_PROBES: u32 = 5;
+
+/// If one group of a spread database has had this many of a session's commits …
+pub(crate) const FOLLOWED_COMMITS: usize = 12;
+/// … among the last so many, the session moves to its leader.
+pub(crate) const COUNTED_COMMITS: usize = 16;
+/// A dormant session that has missed the changes of more prepared statements is opened again.
+pub(crate) const MISSED_STATEMENTS_MAX: usize = 256;

@@ -13,6 +13,7 @@ mod guesses;
 mod guests;
 mod large_commits;
 mod needs;
+mod placement;
 mod sequences;
 mod waits;
 
@@ -22,11 +23,9 @@ use crate::history::{self, Asked, History};
 use crate::limits::{FREED_LOCKS, HISTORY_BYTES_MAX, RETRIES_MAX};
 use crate::shared_locks::{SessionLocks, SharedLocks};
 use crate::table_answers::NoSnapshot;
-use clocks::GroupId;
 use clocks::{LogIndex, Monotonic};
 use commits::{Commits, Sender};
 use mutants::{Bug, planted};
-use sql::SessionRoute;
 use sql::limits::SHORT_TURN;
 use sql::{
     Answer, Error, Interrupt, Interrupter, Locks, Need, Request, Session, Timeout,
@@ -78,6 +77,7 @@ pub struct SessionRunner {
     running: Running,
     /// Set if its client is connected to another node.
     guest: Option<guests::Guest>,
+    placement: placement::Placement,
 }
 
 /// The request that the session works on.
@@ -128,6 +128,7 @@ impl SessionRunner {
             interrupter: Interrupter::default(),
             running: Running::default(),
             guest: None,
+            placement: placement::Placement::default(),
         }
     }
 
@@ -165,19 +166,9 @@ impl SessionRunner {
         session: Box<Session>,
         now: i64,
     ) -> Result<Answered, C::Ended> {
-        self.open(client, session, Request::Resume, now).await
-    }
-
-    /// The group at whose leader the session belongs. `None`: it belongs where its client is.
-    pub fn wanted_group(&self, session: &Session) -> Option<GroupId> {
-        let home = || self.database()?.home().map(|home| home.group);
-        match session.route() {
-            SessionRoute::Auto => home().filter(|home| self.tables.first() != Some(*home)),
-            SessionRoute::Leader if self.tables.relays_sessions(&*self.host) => {
-                home().or(self.tables.first())
-            }
-            SessionRoute::Leader | SessionRoute::Local => None,
-        }
+        let mut opened = self.open(client, session, Request::Resume, now).await?;
+        opened.session.enter_saved_block();
+        Ok(opened)
     }
 
     /// The gateway for a session that runs at its client's node, if it has to move now.
@@ -186,7 +177,8 @@ impl SessionRunner {
         let leader = self.host.leader(group).filter(|leader| *leader != self.host.member())?;
         let is_idle =
             session.transaction_status() == TransactionStatus::Idle && !session.awaits_sync();
-        (is_idle && !session.is_pinned()).then(|| Gateway::new(session.checkpoint(), group, leader))
+        (is_idle && !session.is_pinned())
+            .then(|| Gateway::new(session.checkpoint(), Some(group), leader))
     }
 
     /// What the gateway of a session has to know after a request.
@@ -246,7 +238,15 @@ impl SessionRunner {
         let is_query = matches!(request, Request::Query { .. });
         let ends_implicit = is_query || matches!(request.parts().last(), Some(Request::Sync));
         let copy = (is_query && self.history.whole().is_some()).then(|| request.clone());
+        self.allow_redirect(client.accepts_redirect());
         let Answered { mut session, mut result } = self.run(client, session, request, now).await?;
+        self.placement.may_redirect = false;
+        if self.is_redirected() {
+            client.discard_answer();
+            self.end_commits();
+            self.history.clear();
+            return Ok(Answered { session, result });
+        }
         let again = copy.or(session.take_answered());
         let mut retries = 0;
         while let (Err(error), Some(request)) = (&result, &again)
@@ -273,7 +273,19 @@ impl SessionRunner {
             session.take_answered();
         }
         self.end_commits();
-        let is_retryable = match &result {
+        self.remember(client, (&session, &result), (again, now), ends_implicit);
+        Ok(Answered { session, result })
+    }
+
+    /// Adds a request that has ended to the history of its transaction.
+    fn remember(
+        &mut self,
+        client: &mut impl Client,
+        (session, result): (&Session, &Result<(), Box<Error>>),
+        (again, now): (Option<Request>, i64),
+        ends_implicit: bool,
+    ) {
+        let is_retryable = match result {
             Ok(()) => true,
             // The client may go on from a savepoint. What was cancelled might never end.
             Err(error) => {
@@ -291,7 +303,6 @@ impl SessionRunner {
             }
             _ => self.history.spoil(),
         }
-        Ok(Answered { session, result })
     }
 
     /// Must come before the client is told that it can send its next query. It may then tell others
@@ -314,6 +325,7 @@ impl SessionRunner {
 
     /// A session that waits for its client between transactions holds no snapshot.
     pub fn drop_snapshot(&mut self) {
+        self.note_touched();
         self.snapshot = None;
     }
 
@@ -377,6 +389,7 @@ impl SessionRunner {
             && !(session.expects_guess() && self.gains_by_guess())
         {
             replaced.clone_from(&self.snapshot);
+            self.running.terms.accepts_narrow = self.is_routed() && session.expects_narrow();
             let snapshot = match &replaced {
                 Some(old) if planted(Bug::ViewBeforeRequest) => old.clone(),
                 _ => self.new_snapshot(client, Sender::Transaction).await,
@@ -399,6 +412,9 @@ impl SessionRunner {
                 now = (now + 1).max(self.host.wall_ms().saturating_mul(1000));
             }
             match turn {
+                Turn::Need(need) if self.redirects(&mut session, &need) => {
+                    return Ok(Answered { session, result: Ok(()) });
+                }
                 Turn::Need(need) => self.supply(client, &mut session, need).await?,
                 Turn::Output => Box::pin(self.pass_on(client)).await?,
                 Turn::Done => return Ok(Answered { session, result: Ok(()) }),
@@ -521,13 +537,8 @@ impl SessionRunner {
     ) -> Arc<dyn RowSnapshot> {
         let attempts = self.commits.attempts_of(sender);
         self.tables.reserve(&self.host, &attempts).await;
-        self.guest.iter_mut().for_each(|guest| guest.read_at = self.host.now());
-        let has_left_home = self.snapshot.as_ref().is_some_and(|last| last.has_left_home());
-        let groups = if self.running.terms.needs_all_groups || has_left_home {
-            Groups::All
-        } else {
-            Groups::Home
-        };
+        let groups = self.groups_to_read(sender);
+        self.note_barrier(groups);
         // The snapshot has to follow a reservation, too.
         let granted = match self
             .running
@@ -554,7 +565,14 @@ impl SessionRunner {
         match (client.check_right(Right::Read), rows) {
             (Ok(()), Ok(snapshot)) => {
                 self.running.read_at = Some(snapshot.timestamp());
+                // The transaction reads on in its own snapshot, which may be narrow.
+                let is_beside = sender == Sender::Autonomous
+                    && self.snapshot.as_ref().is_some_and(|own| own.is_narrow());
+                if is_beside {
+                    return snapshot;
+                }
                 let earlier = self.snapshot.replace(Arc::clone(&snapshot));
+                earlier.iter().for_each(|earlier| earlier.note_replaced());
                 self.earlier_snapshots.retain(|earlier| earlier.strong_count() > 0);
                 self.earlier_snapshots.extend(earlier.as_ref().map(Arc::downgrade));
                 snapshot

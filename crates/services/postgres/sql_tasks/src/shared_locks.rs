@@ -7,13 +7,13 @@
 
 use crate::limits::LOCK_WAIT;
 use bytes::Bytes;
-use clocks::Term;
+use clocks::{GroupId, Term};
 use sql::{Attempt, Locks, Owner, Strength};
 use sql_rows::Timestamp;
-use sql_transactions::LockSite;
 use sql_transactions::{
     Grant, LockMode, LockName, LockTable, OwnDelegations, Recall, RecentHolders, Scope, SessionLock,
 };
+use sql_transactions::{LockLayout, LockSite};
 use std::collections::BTreeSet;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::OnceLock;
@@ -51,18 +51,46 @@ struct State {
     asking: BTreeMap<u64, oneshot::Sender<()>>,
 }
 
-/// What one keeper lets this node do. Timestamps of different homes cannot be compared.
+/// What the keepers of one database let this node do. Timestamps of different homes cannot be
+/// compared.
 #[derive(Default)]
 struct Delegated {
-    /// See [`LockSite::epoch`].
-    epoch: u32,
+    /// `None` for the common keeper.
+    layout: Option<Arc<LockLayout>>,
+    /// By the main keeper.
     delegations: OwnDelegations,
+    /// By the keepers of the rows in other groups.
+    in_groups: BTreeMap<GroupId, OwnDelegations>,
     holders: RecentHolders,
 }
 
 struct Waiting {
     session: u64,
     wake: oneshot::Sender<()>,
+}
+
+impl Delegated {
+    /// Whether each keeper of the lock has delegated it.
+    fn covers(&self, key: &Bytes, is_exclusive: bool) -> bool {
+        let covers = |keeper| match keeper {
+            None => self.delegations.covers(key, is_exclusive),
+            Some(group) => {
+                self.in_groups.get(&group).is_some_and(|it| it.covers(key, is_exclusive))
+            }
+        };
+        match &self.layout {
+            Some(layout) if !layout.ranges.is_empty() => layout.ranges.keepers(key).all(covers),
+            _ => covers(None),
+        }
+    }
+
+    /// `None` if the keeper is of another epoch.
+    fn by(&mut self, site: LockSite) -> Option<&mut OwnDelegations> {
+        self.layout.as_ref().is_none_or(|layout| layout.has(site)).then(|| match site.id().1 {
+            None => &mut self.delegations,
+            Some(group) => self.in_groups.entry(group).or_default(),
+        })
+    }
 }
 
 impl SharedLocks {
@@ -154,10 +182,10 @@ impl LockOwners for SharedLocks {
 
     fn accept(&self, (site, term): (LockSite, Term), grant: &Grant, clock: Timestamp) {
         let mut state = self.state();
-        let own = state.at(site);
-        if own.epoch == site.epoch {
+        let Some(own) = state.at(site) else { return };
+        if let Some(delegations) = own.by(site) {
+            delegations.accept(term, grant);
             own.holders.note_all(clock);
-            own.delegations.accept(term, grant);
         }
     }
 
@@ -168,16 +196,20 @@ impl LockOwners for SharedLocks {
         note: &mut dyn FnMut(Vec<SessionLock>),
     ) {
         let state = &mut *self.state();
-        let own = state.at(site);
-        if own.epoch == site.epoch {
-            own.delegations.give_back(term, recall);
+        if let Some(delegations) = state.at(site).and_then(|own| own.by(site)) {
+            delegations.give_back(term, recall);
         }
-        let mut holders = state.table.holders(|key| recall.covers(key));
+        let layout = state.at(site).and_then(|own| own.layout.clone());
+        let is_recalled = |key: &Bytes| {
+            recall.covers(key)
+                && layout.as_ref().is_none_or(|layout| layout.ranges.is_kept_by(key, site.id().1))
+        };
+        let mut holders = state.table.holders(is_recalled);
         holders.retain(|holder| state.site_of(holder.session) == site.database);
         note(holders);
         // Those who wait have to do so at the leader now.
         let mut waiters = state.table.waiters();
-        waiters.retain(|it| recall.covers(&it.key) && state.site_of(it.session) == site.database);
+        waiters.retain(|it| is_recalled(&it.key) && state.site_of(it.session) == site.database);
         for waiter in &waiters {
             state.table.unlock(waiter.session, &[]);
         }
@@ -186,8 +218,19 @@ impl LockOwners for SharedLocks {
         lines.flat_map(|(_, line)| line).for_each(|waiting| _ = waiting.wake.send(()));
     }
 
-    fn follow_site(&self, site: LockSite) {
-        self.state().at(site);
+    fn waits(&self) -> Vec<(u64, u64)> {
+        SharedLocks::waits(self)
+    }
+
+    /// A new keeper has delegated nothing, and recalls the locks that sessions hold before it gives
+    /// any.
+    fn follow_layout(&self, layout: &Arc<LockLayout>) {
+        let mut state = self.state();
+        let own = state.homes.entry(layout.main.database).or_default();
+        if own.layout.as_ref().is_none_or(|known| known.main.epoch < layout.main.epoch) {
+            let holders = std::mem::take(&mut own.holders);
+            *own = Delegated { layout: Some(Arc::clone(layout)), holders, ..Delegated::default() };
+        }
     }
 
     fn forget_site(&self, database: u32) {
@@ -213,22 +256,14 @@ impl State {
         self.homes.get(&self.site_of(session)).unwrap_or(&self.common)
     }
 
-    /// What this keeper has delegated, or a later one of its database. A new keeper has delegated
-    /// nothing, and recalls the locks that sessions hold before it gives any.
-    fn at(&mut self, site: LockSite) -> &mut Delegated {
-        if site.is_common() {
-            return &mut self.common;
-        }
-        let own = self.homes.entry(site.database).or_default();
-        if own.epoch < site.epoch {
-            (own.epoch, own.delegations) = (site.epoch, OwnDelegations::default());
-        }
-        own
+    /// That of the keeper's database.
+    fn at(&mut self, site: LockSite) -> Option<&mut Delegated> {
+        if site.is_common() { Some(&mut self.common) } else { self.homes.get_mut(&site.database) }
     }
 
     /// Whether the session can have the lock without the leader.
     fn gives(&self, session: u64, key: &Bytes, is_exclusive: bool) -> bool {
-        self.delegated(session).delegations.covers(key, is_exclusive)
+        self.delegated(session).covers(key, is_exclusive)
             || self.table.has(session, key, is_exclusive)
             || Scope::of(key).is_none()
     }
@@ -320,7 +355,7 @@ impl Locks for SessionLocks {
         let has_keys = || state.table.has(owner.0, &LockName::KeysOf(key).key(), true);
         !state.gives(owner.0, key, mode.is_exclusive())
             || (mode == LockMode::WithKeys
-                && !state.delegated(owner.0).delegations.covers(key, true)
+                && !state.delegated(owner.0).covers(key, true)
                 && !has_keys())
     }
 

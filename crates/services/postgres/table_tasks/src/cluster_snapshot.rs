@@ -13,13 +13,18 @@
 //! it in batches (`prefetch`).
 //!
 //! A snapshot of a *home* has asked only that group for its clock (`homes`). It opens the others
-//! late too, and refuses to read a database's rows there.
+//! late too, and refuses to read a database's rows there. A spread database has *wide* snapshots,
+//! whose timestamp is a stamp, and *narrow* ones of one group (`narrow`).
 
+mod narrow;
 mod prefetch;
+
+pub use narrow::Touched;
 
 use crate::limits::{COUNTED_ROWS, SNAPSHOT_LIFE};
 use crate::settlement::{LastWaitReason, WaitReason};
 use crate::snapshots::{Moment, Snapshots};
+use crate::stamps::Stamp;
 use crate::{Tables, lock};
 use bytes::Bytes;
 use clocks::{GroupId, Monotonic};
@@ -28,7 +33,7 @@ use prefetch::{Announced, Count};
 use sql_rows::is_movable;
 use sql_rows::{PackedRows, ReadError, Reader, RowCount, Span, Timestamp, is_shared, wanted};
 use sql_transactions::Routes;
-use sql_transactions::{Direction, Route, Row, RowSnapshot, Unready};
+use sql_transactions::{Direction, Route, Row, RowSnapshot, SnapshotScope, Unready};
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
@@ -45,10 +50,6 @@ pub struct ClusterSnapshot {
     moment: Moment,
     /// Groups that did not answer.
     missing: BTreeSet<GroupId>,
-    /// Groups that have held a transaction which a missing one decides. Others may have been told
-    /// of its commit before the snapshot was opened, though it is later than the snapshot's
-    /// timestamp.
-    doubtful: Mutex<BTreeSet<GroupId>>,
     /// The snapshots that are in use, and since when.
     open: Mutex<Option<(Monotonic, Arc<Snapshots>)>>,
     wait_reason: LastWaitReason,
@@ -64,6 +65,8 @@ pub struct ClusterSnapshot {
     home: Option<(GroupId, Arc<Routes>)>,
     /// It was asked for rows that were not in that group.
     has_left_home: AtomicBool,
+    scope: SnapshotScope,
+    narrow: narrow::Reads,
 }
 
 impl ClusterSnapshot {
@@ -75,24 +78,40 @@ impl ClusterSnapshot {
         wait_reason: &LastWaitReason,
     ) -> Result<ClusterSnapshot, StoreFailure> {
         let moment = Moment::newest(snapshots.clocks())?;
-        Ok(ClusterSnapshot::at(host, tables, moment, (snapshots, missing), wait_reason))
+        let has_remote = snapshots.groups().any(|group| snapshots.is_remote(&**host, group));
+        Ok(ClusterSnapshot {
+            missing,
+            ..ClusterSnapshot::with(host, tables, moment, (snapshots, has_remote), wait_reason)
+        })
     }
 
-    pub(crate) fn at(
+    /// A wide snapshot, all of whose groups are late.
+    pub(crate) fn wide(
         host: &SharedHost,
         tables: &Arc<Tables>,
-        moment: Moment,
-        (snapshots, missing): (Snapshots, BTreeSet<GroupId>),
+        (snapshots, stamp): (Snapshots, Stamp),
         wait_reason: &LastWaitReason,
     ) -> ClusterSnapshot {
-        let has_remote = snapshots.groups().any(|group| snapshots.is_remote(&**host, group));
+        let (moment, has_remote) = (Moment::of_stamp(stamp), tables.has_remote(&*host.engine()));
         ClusterSnapshot {
-            missing,
+            scope: SnapshotScope::Database,
             ..ClusterSnapshot::with(host, tables, moment, (snapshots, has_remote), wait_reason)
         }
     }
 
-    pub(crate) fn of_home(
+    /// A snapshot of all groups at a later timestamp, with the same readers while they serve it.
+    pub(crate) fn at_stamp(&self, stamp: Stamp) -> ClusterSnapshot {
+        let ClusterSnapshot { host, tables, wait_reason, .. } = self;
+        ClusterSnapshot {
+            missing: self.missing.clone(),
+            has_several_groups: true,
+            open: Mutex::new(lock(&self.open).clone()),
+            has_remote: AtomicBool::new(self.has_remote.load(Relaxed)),
+            ..ClusterSnapshot::unopened(host, tables, Moment::of_stamp(stamp), wait_reason)
+        }
+    }
+
+    pub(crate) fn of_group(
         host: &SharedHost,
         tables: &Arc<Tables>,
         moment: Moment,
@@ -116,17 +135,32 @@ impl ClusterSnapshot {
     ) -> ClusterSnapshot {
         ClusterSnapshot {
             has_several_groups: snapshots.routes.groups().len() > 1,
+            open: Mutex::new(Some((host.now(), Arc::new(snapshots)))),
+            has_remote: AtomicBool::new(has_remote),
+            ..ClusterSnapshot::unopened(host, tables, moment, wait_reason)
+        }
+    }
+
+    fn unopened(
+        host: &SharedHost,
+        tables: &Arc<Tables>,
+        moment: Moment,
+        wait_reason: &LastWaitReason,
+    ) -> ClusterSnapshot {
+        ClusterSnapshot {
+            has_several_groups: false,
+            scope: SnapshotScope::Cluster,
+            narrow: narrow::Reads::default(),
             home: None,
             has_left_home: AtomicBool::new(false),
             host: Arc::clone(host),
             tables: Arc::clone(tables),
             moment,
             missing: BTreeSet::new(),
-            doubtful: Mutex::default(),
-            open: Mutex::new(Some((host.now(), Arc::new(snapshots)))),
+            open: Mutex::default(),
             wait_reason: Arc::clone(wait_reason),
             rows_read: AtomicUsize::new(0),
-            has_remote: AtomicBool::new(has_remote),
+            has_remote: AtomicBool::new(false),
             needs_routes: AtomicBool::new(false),
             announced: Mutex::default(),
         }
@@ -148,6 +182,9 @@ impl ClusterSnapshot {
 
     /// The timestamp at which a row is read. A hold keeps only the snapshot's own one.
     fn moment_of(&self, key: &[u8], reader: &Reader) -> Timestamp {
+        if let Some(wrong) = self.planted_moment(key, reader) {
+            return wrong;
+        }
         self.least_moment(key).max(reader.horizon()).min(self.moment.timestamp)
     }
 
@@ -166,7 +203,7 @@ impl ClusterSnapshot {
     /// Whether its timestamp is the clock of one group: its database's home, or the only one.
     #[must_use]
     pub fn is_of_one_group(&self) -> bool {
-        self.home.is_some() || !self.has_several_groups
+        self.scope == SnapshotScope::Home || !self.has_several_groups
     }
 
     /// Whether a snapshot of all groups would have served its reads better.
@@ -188,13 +225,14 @@ impl ClusterSnapshot {
 
     /// Whether groups are opened by their first reads.
     fn opens_late(&self) -> bool {
-        self.home.is_some() || self.has_remote.load(Relaxed)
+        self.scope != SnapshotScope::Cluster || self.has_remote.load(Relaxed)
     }
 
     /// Fails for a row of a database that was outside the home. The snapshot may lack its last
     /// commits.
     fn check_home(&self, key: &[u8], group: GroupId) -> Result<(), Unready> {
-        let home = self.home.as_ref().filter(|_| !planted(Bug::WholeDatabaseSplit));
+        let is_checked = self.scope == SnapshotScope::Home && !planted(Bug::WholeDatabaseSplit);
+        let home = self.home.as_ref().filter(|_| is_checked);
         let Some((home, routes)) = home else { return Ok(()) };
         if group == *home || is_shared(key) || routes.of(key) == Route::In(*home) {
             return Ok(());
@@ -216,15 +254,19 @@ impl ClusterSnapshot {
         {
             return Ok(Arc::clone(snapshots));
         }
+        self.check_reopening()?;
         let engine = self.host.engine();
         let has_remote = self.tables.has_remote(&*engine);
         let counts = self.home.as_ref().is_none_or(|(home, _)| !engine.holds(*home));
         self.has_remote.fetch_or(has_remote && counts, Relaxed);
-        let is_late = (has_remote || self.home.is_some()) && !self.needs_routes.load(Relaxed);
+        let is_late = (has_remote || self.opens_late()) && !self.needs_routes.load(Relaxed);
         let opened = match is_late.then(|| self.tables.open_late()).flatten() {
             Some(late) => Ok(late),
             None if has_remote && !may_wait() => return Err(Unready::Remote),
-            None => self.tables.open(&engine, &self.missing),
+            None if self.scope == SnapshotScope::Cluster => {
+                self.tables.open(&engine, &self.missing)
+            }
+            None => self.tables.open(&engine, &lock(&self.tables.silent).clone()),
         };
         match opened {
             Ok(snapshots) => {
@@ -274,7 +316,10 @@ impl ClusterSnapshot {
         read: impl FnOnce(&Reader) -> Result<T, ReadError>,
     ) -> Result<T, Unready> {
         let (Route::In(group) | Route::MovingTo(group)) = route;
-        rows.map_or(Ok(()), |rows| self.check_home(rows.first_key(), group))?;
+        if let Some(key) = rows.map(Rows::first_key) {
+            self.check_home(key, group)?;
+            self.touch(key, route)?;
+        }
         if self.missing.contains(&group) {
             return Err(match self.tables.is_silent(group) {
                 true => self.met(WaitReason::Silent(group)),
@@ -294,24 +339,16 @@ impl ClusterSnapshot {
             return Err(Unready::Failed(crate::repair::CLOSED.to_owned()));
         }
         let wait_reason = match read(reader) {
-            Ok(_) if self.is_outdated(group, reader) => return Err(Unready::Missed),
             Ok(found) => return Ok(found),
             Err(ReadError::TooOld) => return Err(Unready::TooOld),
             Err(ReadError::Failed(failure)) => self.lost(group, &failure)?,
             Err(ReadError::Behind) => behind,
             Err(ReadError::Held(holder)) => {
-                if self.missing.contains(&holder.decided_in) {
-                    lock(&self.doubtful).insert(group);
-                }
+                self.check_wait(group)?;
                 WaitReason::Held(group, holder)
             }
         };
         Err(self.met(wait_reason))
-    }
-
-    /// Whether the group may have learnt since of a commit that the snapshot lacks.
-    fn is_outdated(&self, group: GroupId, reader: &Reader) -> bool {
-        reader.clock() > self.moment.timestamp && lock(&self.doubtful).contains(&group)
     }
 
     /// The member that was read from is gone, and another one has the rows, too. By now that can be
@@ -405,6 +442,7 @@ impl ClusterSnapshot {
         if direction == Direction::Descending {
             pieces.reverse();
         }
+        self.touch_all(&pieces, limit)?;
         let mut rows = PackedRows::default();
         for (piece, route) in pieces {
             let left = limit - rows.len();
@@ -435,8 +473,8 @@ impl RowSnapshot for ClusterSnapshot {
         self.moment.shared_since
     }
 
-    fn is_of_home(&self) -> bool {
-        self.home.is_some()
+    fn scope(&self) -> SnapshotScope {
+        self.scope
     }
 
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Unready> {
@@ -482,6 +520,7 @@ impl RowSnapshot for ClusterSnapshot {
     }
 
     fn check_thread(&self, key: Option<&[u8]>) -> Result<(), Unready> {
+        self.check_reach(key)?;
         match key {
             Some(key)
                 if self.home.as_ref().is_some_and(|(home, routes)| {

@@ -3,6 +3,9 @@
 //! Within one group, that is one entry of its log. Over several groups it is a two-phase commit
 //! (`sql_transactions`), of which the client waits for the decision only. A large transaction is
 //! staged first (`staging`).
+//!
+//! If the cluster has several groups, a commit takes a stamp (`stamps`), unless it has a
+//! [watch](Home::watch): its sender then knows that no snapshot of its database is ahead of it.
 
 use crate::attempts::Attempts;
 use crate::limits::{
@@ -10,13 +13,15 @@ use crate::limits::{
 };
 use crate::settlement::WaitReason;
 use crate::{Tables, lock};
+use bytes::Bytes;
 use clocks::{GroupId, Monotonic};
 use mutants::{Bug, planted};
 use replica::RequestError;
+use sql_rows::limits::HOMES_LEVEL;
 use sql_rows::{
     Command, Commit, Outcome, Parts, Reservation, StageHolder, Staged, Timestamp, Write,
 };
-use sql_rows::{is_movable, is_shared};
+use sql_rows::{Read, Span, is_movable, is_shared};
 use sql_transactions::Home;
 use sql_transactions::spill::SpillError;
 use sql_transactions::{TwoPhaseCommit, Verdict};
@@ -26,6 +31,8 @@ use std::sync::{Arc, Mutex};
 use store::Proposal;
 use tasks::join::{UnderWay, all};
 use tasks::{Host, SharedHost};
+
+const TOO_SLOW: &str = "the transaction could not be committed in time";
 
 /// How a commit has ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -75,9 +82,6 @@ pub enum Blocker {
     Stage(StageHolder),
     /// Others have taken its own stage for dead.
     LostStage,
-    /// The home of its database may have changed. It has to be sent without its
-    /// [watch](Home::watch).
-    HomeChanged,
 }
 
 /// A transaction that has written nothing, and can be sent again.
@@ -111,6 +115,14 @@ enum Unfinished {
     Aborted,
 }
 
+/// What the attempts of a commit know of its stamp.
+#[derive(Default)]
+struct Stamping {
+    is_needed: bool,
+    /// One stamp serves all attempts, unless a group's clock has passed it.
+    taken: Option<Timestamp>,
+}
+
 /// What a commit does that meets a [`Blocker`].
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum IfBlocked {
@@ -132,7 +144,12 @@ enum Step {
 impl Tables {
     /// Commits a transaction. If another one came first, the next attempt of its statement may
     /// reserve what this one has read.
-    pub async fn commit(&self, host: &SharedHost, attempts: &Attempts, commit: Commit) -> Ending {
+    pub async fn commit(
+        self: &Arc<Tables>,
+        host: &SharedHost,
+        attempts: &Attempts,
+        commit: Commit,
+    ) -> Ending {
         let ending = self.commit_or(host, attempts, (commit, &[]), IfBlocked::Wait).await;
         ending.unwrap_or_else(|_| unreachable!("it has waited"))
     }
@@ -142,7 +159,7 @@ impl Tables {
     /// # Errors
     /// It has met one.
     pub async fn commit_unless_staged(
-        &self,
+        self: &Arc<Tables>,
         host: &SharedHost,
         attempts: &Attempts,
         commit: Commit,
@@ -155,7 +172,7 @@ impl Tables {
     /// # Errors
     /// It has met a reservation or a stage.
     pub async fn commit_unless_blocked(
-        &self,
+        self: &Arc<Tables>,
         host: &SharedHost,
         attempts: &Attempts,
         commit: Commit,
@@ -164,7 +181,7 @@ impl Tables {
     }
 
     pub(crate) async fn commit_or(
-        &self,
+        self: &Arc<Tables>,
         host: &SharedHost,
         attempts: &Attempts,
         (commit, stages): (Commit, &[(GroupId, Staged)]),
@@ -175,24 +192,24 @@ impl Tables {
             return Ok(Ending::Refused(Refused::TooLarge(weight)));
         }
         // What is sent is shared, and copied only for another attempt, or if several groups get it.
-        let whole = Proposal::from(Command::Commit(commit));
-        let content = || match whole.of() {
-            Some(Command::Commit(commit)) => commit,
-            _ => unreachable!("it is a commit"),
-        };
-        let blocked = |by| Err(Box::new(Blocked { commit: content().clone(), by }));
+        let mut whole = Proposal::from(Command::Commit(commit));
         let is_small = weight <= self.part_bytes && stages.is_empty();
-        let mut give_up = host.now().after(CLUSTER_TIMEOUT);
+        let (mut give_up, mut stamping) = (host.now().after(CLUSTER_TIMEOUT), Stamping::default());
         loop {
+            let content = commit_in(&whole);
+            let blocked = |by| Err(Box::new(Blocked { commit: content.clone(), by }));
             let Some(routes) = self.routes() else {
                 return Ok(refused("the tables were never read"));
             };
             let attempt = match routes.groups() {
                 [only] if is_small && !attempts.are_reserving() => {
-                    in_one_group(&**host, *only, whole.clone()).await
+                    ending_in(*only, send(&**host, *only, whole.clone()).await)
                 }
-                _ => match routes.split_staged(content().clone(), stages) {
-                    Ok(parts) => self.in_groups(host, attempts, parts).await,
+                _ => match routes.split_staged(content.clone(), stages) {
+                    Ok(parts) => {
+                        stamping.is_needed = self.uses_stamps() && needs_stamp(content);
+                        Box::pin(self.in_groups(host, attempts, parts, &mut stamping)).await
+                    }
                     Err(group) => Err(Unfinished::Wait(WaitReason::Moving(group))),
                 },
             };
@@ -202,12 +219,13 @@ impl Tables {
                     return blocked(Blocker::LostStage);
                 }
                 Err(Unfinished::Ending(Ending::Conflict))
-                    if self.may_have_moved(&**host, content()) =>
+                    if self.may_have_moved(&**host, content) =>
                 {
-                    return blocked(Blocker::HomeChanged);
+                    whole = Command::Commit(without_watch(content)).into();
+                    Ok(())
                 }
                 Err(Unfinished::Aborted | Unfinished::Ending(Ending::Conflict)) => {
-                    attempts.on_refusal(content());
+                    attempts.on_refusal(content);
                     return Ok(Ending::Conflict);
                 }
                 Err(Unfinished::Ending(ending)) => return Ok(ending),
@@ -226,7 +244,7 @@ impl Tables {
             };
             match looked {
                 Ok(()) if host.now() < give_up => {}
-                Ok(()) => return Ok(refused("the transaction could not be committed in time")),
+                Ok(()) => return Ok(refused(TOO_SLOW)),
                 Err(why) => return Ok(refused(why)),
             }
         }
@@ -237,11 +255,14 @@ impl Tables {
         let Some(watch) = commit.reads.last() else { return false };
         let Some(database) = Home::watched_by(watch) else { return false };
         // One of these has checked the watch, and this member has applied the refusal.
-        let mut groups =
-            self.database(database).home().map(|home| home.group).into_iter().chain(self.first());
-        groups.any(|group| {
-            self.newest_head(host, group).is_none_or(|(head, _)| head.shared_since > watch.since)
-        })
+        let groups = match self.database(database).home() {
+            Some(home) => [home.group].into_iter().chain(self.first()).collect(),
+            None => self.routes().map(|routes| routes.groups().to_vec()).unwrap_or_default(),
+        };
+        self.has_level(host, HOMES_LEVEL)
+            && groups.into_iter().any(|group| {
+                self.newest_head(host, group).is_none_or(|it| it.0.shared_since > watch.since)
+            })
     }
 
     /// Waits for what a commit has met, unless the caller wants to do that itself.
@@ -279,25 +300,39 @@ impl Tables {
     }
 
     async fn in_groups(
-        &self,
+        self: &Arc<Tables>,
         host: &SharedHost,
         attempts: &Attempts,
         parts: BTreeMap<GroupId, Commit>,
+        stamping: &mut Stamping,
     ) -> Result<Timestamp, Unfinished> {
         if parts.len() > 1 {
-            return self.in_several_groups(host, attempts, parts).await;
+            return Box::pin(self.in_several_groups(host, attempts, parts, stamping)).await;
         }
         let (group, part) = parts.into_iter().next().expect("there is one");
-        let part = self.in_parts(&**host, attempts, (group, part)).await;
-        let command = Command::Commit(part.map_err(|error| failed(error, Step::Parts))?);
-        in_one_group(&**host, group, command.into()).await
+        let (mut above, give_up) = (part.start(), host.now().after(CLUSTER_TIMEOUT));
+        while host.now() < give_up {
+            let small = self.in_parts(&**host, attempts, (group, part.clone())).await;
+            let command = Command::Commit(small.map_err(|error| failed(error, Step::Parts))?);
+            if stamping.is_needed && stamping.taken.is_none() && !planted(Bug::CommitUnstamped) {
+                let stamp = self.commit_stamp(host, above).await;
+                stamping.taken = Some(stamp.map_err(|why| Unfinished::Ending(refused(why)))?);
+            }
+            let began = host.now();
+            let answer = send(&**host, group, command.stamped(stamping.taken).into()).await;
+            self.stamps.note_commit_time(host.now().since(began));
+            let Ok(Outcome::Ahead(clock)) = answer else { return ending_in(group, answer) };
+            (above, stamping.taken) = (clock, None);
+        }
+        Err(Unfinished::Ending(refused(TOO_SLOW)))
     }
 
     async fn in_several_groups(
-        &self,
+        self: &Arc<Tables>,
         host: &SharedHost,
         attempts: &Attempts,
         parts: BTreeMap<GroupId, Commit>,
+        stamping: &Stamping,
     ) -> Result<Timestamp, Unfinished> {
         let mut small = BTreeMap::new();
         for (group, part) in parts {
@@ -310,30 +345,8 @@ impl Tables {
                 || part.writes.iter().any(|write| !is_movable(&write.key) && !is_shared(&write.key))
         };
         let outbox = self.first().filter(|first| small.get(first).is_some_and(may_send));
-        let mut commit = TwoPhaseCommit::new(host.random(), small);
-        let mut lost = RequestError::TimedOut;
-        loop {
-            let requests = commit.requests();
-            if requests.is_empty() {
-                // The older of two transactions keeps what it has.
-                match commit.waits_for() {
-                    Some((group, holder)) => match self.outlast(&**host, group, holder).await {
-                        Ok(()) => continue,
-                        Err(_) => commit.give_up(),
-                    },
-                    None => break,
-                }
-            }
-            for (group, answer) in ask(&**host, requests).await {
-                match answer {
-                    Ok(outcome) => commit.on_answer(group, Some(outcome)),
-                    Err(error) => {
-                        commit.on_answer(group, None);
-                        lost = error;
-                    }
-                }
-            }
-        }
+        let mut commit = TwoPhaseCommit::new(host.random(), small).with_stamp(stamping.is_needed);
+        let lost = self.decide(host, &mut commit).await;
         // Messages leave in the order of their timestamps, so the first group must know this one
         // before the client sends its next transaction, perhaps to another home.
         if matches!(commit.verdict(), Some(Verdict::Committed(_))) {
@@ -356,6 +369,43 @@ impl Tables {
             Some(Verdict::Unknown) => Err(failed(lost, Step::Commit)),
             // It waited in vain for another transaction.
             None => Err(Unfinished::Ending(Ending::Conflict)),
+        }
+    }
+
+    /// Runs a two-phase commit up to its verdict. Returns why the last request got no answer.
+    async fn decide(
+        self: &Arc<Tables>,
+        host: &SharedHost,
+        commit: &mut TwoPhaseCommit,
+    ) -> RequestError {
+        let mut lost = RequestError::TimedOut;
+        loop {
+            if let Some(above) = commit.awaits_stamp() {
+                match self.commit_stamp(host, above).await {
+                    Ok(stamp) => commit.on_stamp(stamp),
+                    Err(_) => commit.give_up(),
+                }
+            }
+            let requests = commit.requests();
+            if requests.is_empty() {
+                // The older of two transactions keeps what it has.
+                match commit.waits_for() {
+                    Some((group, holder)) => match self.outlast(&**host, group, holder).await {
+                        Ok(()) => continue,
+                        Err(_) => commit.give_up(),
+                    },
+                    None => return lost,
+                }
+            }
+            for (group, answer) in ask(&**host, requests).await {
+                match answer {
+                    Ok(outcome) => commit.on_answer(group, Some(outcome)),
+                    Err(error) => {
+                        commit.on_answer(group, None);
+                        lost = error;
+                    }
+                }
+            }
         }
     }
 
@@ -395,16 +445,41 @@ impl Tables {
     }
 }
 
-async fn in_one_group(
-    host: &dyn Host,
-    group: GroupId,
-    commit: Proposal,
-) -> Result<Timestamp, Unfinished> {
+fn commit_in(proposal: &Proposal) -> &Commit {
+    match proposal.of() {
+        Some(Command::Commit(commit)) => commit,
+        _ => unreachable!("it is a commit"),
+    }
+}
+
+/// Wide snapshots rely on the stamps of all changes of shared rows.
+fn needs_stamp(commit: &Commit) -> bool {
+    commit.reads.last().and_then(Home::watched_by).is_none()
+        || commit.writes.iter().any(|write| is_shared(&write.key))
+}
+
+/// It still follows the snapshot that its watch came from.
+fn without_watch(commit: &Commit) -> Commit {
+    let (mut commit, nothing) = (commit.clone(), Span { start: Bytes::new(), end: Bytes::new() });
+    let watch = commit.reads.pop();
+    commit.reads.extend(watch.map(|watch| Read { span: nothing, ..watch }));
+    commit
+}
+
+async fn send(host: &dyn Host, group: GroupId, commit: Proposal) -> Result<Outcome, RequestError> {
     let again = planted(Bug::CommitRepeated).then(|| commit.clone());
     let mut answer = host.write_within::<Command>(None, group, commit, CLUSTER_TIMEOUT).await;
     if let (Some(again), Err(_)) = (again, &answer) {
         answer = host.write_within::<Command>(None, group, again, CLUSTER_TIMEOUT).await;
     }
+    answer
+}
+
+/// What the answer to a commit in one group means.
+fn ending_in(
+    group: GroupId,
+    answer: Result<Outcome, RequestError>,
+) -> Result<Timestamp, Unfinished> {
     match answer {
         Ok(Outcome::Committed(timestamp)) => Ok(timestamp),
         Ok(Outcome::Held(holder)) => Err(Unfinished::Wait(WaitReason::Held(group, holder))),
@@ -516,7 +591,6 @@ fn parts(writes: Vec<Write>, part_bytes: usize) -> impl Iterator<Item = Vec<Writ
 mod tests {
     use super::*;
     use crate::limits::PART_BYTES;
-    use bytes::Bytes;
 
     #[test]
     fn parts_hold_all_writes_in_order_and_are_small() {

@@ -6,25 +6,32 @@
 //! decides them all. The exception is a change of shared rows, which the first group decides. So
 //! while such a change is prepared, and once after it, a snapshot asks all groups.
 //!
+//! A snapshot of a spread database takes a stamp, or the clock of the one group that its statement
+//! reads. It asks all groups in the same exceptional cases.
+//!
 //! Invariant: no snapshot of a whole database is later than the clock of its home. So its commits
-//! need not ask other groups for their clocks. Not here: moves (`home_moves`, `reconciler`).
+//! need no stamps. Not here: moves (`home_moves`, `reconciler`).
 
 pub(crate) mod home_moves;
 pub(crate) mod load_balancer;
 pub(crate) mod reconciler;
 pub(crate) mod relays;
+mod tenant_splits;
 
 use crate::limits::{CLUSTER_TIMEOUT, DATABASE_IDLE};
 use crate::snapshots::group_heads::Head;
-use crate::{ClusterSnapshot, LastWaitReason, Tables, lock};
+use crate::{ClusterSnapshot, LastWaitReason, Tables, lock, unread};
 use clocks::{GroupId, Monotonic};
+use replica::RequestError;
 use sql_rows::Timestamp;
 use sql_rows::limits::HOMES_LEVEL;
-use sql_transactions::{DatabaseRows, Home, HomeState, LockSite, RowSnapshot};
+use sql_transactions::{
+    DatabaseRows, Home, HomeState, LockLayout, LockRanges, RowSnapshot, SnapshotScope,
+};
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use tasks::{Host, SharedHost};
 
 /// Reads what SQL stores about databases. Each function returns `None` if a read fails.
@@ -32,6 +39,7 @@ use tasks::{Host, SharedHost};
 pub struct DatabaseCatalog {
     pub numbers: fn(Arc<dyn RowSnapshot>) -> Option<Vec<u32>>,
     pub rows: fn(Arc<dyn RowSnapshot>, u32) -> Option<DatabaseRows>,
+    pub tenant_keys: fn(Arc<dyn RowSnapshot>, u32) -> Option<Vec<sql_transactions::TenantKey>>,
 }
 
 /// Whose commits a snapshot has to contain.
@@ -39,6 +47,8 @@ pub struct DatabaseCatalog {
 pub enum Groups {
     /// Those of its database. Without a database, those of shared rows.
     Home,
+    /// Those in this group, if its database is [routed](Database::is_routed). Otherwise as `Home`.
+    One(GroupId),
     All,
 }
 
@@ -46,6 +56,8 @@ pub enum Groups {
 pub(crate) struct Databases {
     /// Without it, no database gets a home.
     pub(crate) catalog: Option<DatabaseCatalog>,
+    /// Whether spread databases are [routed](Database::is_routed), once that is known.
+    routes_spread: OnceLock<bool>,
     known: Mutex<BTreeMap<u32, Listed>>,
 }
 
@@ -64,12 +76,14 @@ pub struct Database {
     /// Since the balancer has asked last.
     snapshots: AtomicU64,
     commits: AtomicU64,
+    wide: AtomicU64,
 }
 
 /// The database has had this home at all timestamps from `since` to `until`.
 #[derive(Clone, Copy, Default)]
 struct Verified {
     home: Option<Home>,
+    is_routed: bool,
     since: Timestamp,
     until: Timestamp,
 }
@@ -77,6 +91,10 @@ struct Verified {
 impl Verified {
     fn whole_in(self) -> Option<GroupId> {
         self.home.filter(|home| home.state == HomeState::Whole).map(|home| home.group)
+    }
+
+    fn is_spread(self) -> bool {
+        self.home.is_some_and(|home| home.state != HomeState::Whole)
     }
 
     /// Whether it still holds in a group with this head.
@@ -102,6 +120,18 @@ impl Database {
         self.verified()?.whole_in()
     }
 
+    /// Whether its rows may lie in several groups, as far as this member knows.
+    #[must_use]
+    pub fn is_spread(&self) -> bool {
+        self.verified().is_some_and(Verified::is_spread)
+    }
+
+    /// Whether it is spread, has narrow snapshots, and has its sessions run where their rows are.
+    #[must_use]
+    pub fn is_routed(&self) -> bool {
+        self.verified().is_some_and(|verified| verified.is_routed)
+    }
+
     /// Counts a commit for the balancer.
     pub fn note_commit(&self) {
         self.commits.fetch_add(1, Relaxed);
@@ -118,6 +148,12 @@ impl Tables {
     pub fn with_databases(mut self, catalog: DatabaseCatalog) -> Tables {
         self.databases.catalog = Some(catalog);
         self
+    }
+
+    /// Says whether spread databases are [routed](Database::is_routed). Without that, they are in a
+    /// cluster that has begun with homes.
+    pub fn route_spread_databases(&self, is_wanted: bool) {
+        let _ = self.databases.routes_spread.set(is_wanted);
     }
 
     /// For a session that has opened this database. Its locks belong to that until
@@ -155,20 +191,77 @@ impl Tables {
         let verified = database.and_then(Database::verified);
         let home = match (groups, database) {
             (Groups::All, _) => None,
-            (Groups::Home, Some(_)) => verified.and_then(Verified::whole_in),
-            (Groups::Home, None) => self.first().filter(|_| self.has_homes()),
+            (_, Some(_)) => verified.and_then(Verified::whole_in),
+            (_, None) => self.first().filter(|_| self.has_homes()),
         };
-        if let Some(home) = home {
-            let holds = |head: &Head| verified.is_none_or(|verified| verified.holds_at(head));
-            if let Some(found) = Box::pin(self.read_home(host, home, holds, wait_reason)).await? {
-                return Ok(Arc::new(found));
+        let found = match (home, verified) {
+            (Some(home), _) => {
+                let holds = |head: &Head| verified.is_none_or(|verified| verified.holds_at(head));
+                let read = self.read_group(host, (home, SnapshotScope::Home), holds, wait_reason);
+                Box::pin(read).await?
             }
+            (None, Some(verified)) if verified.is_spread() && groups != Groups::All => {
+                Box::pin(self.read_spread(host, verified, groups, wait_reason)).await?
+            }
+            (None, _) => match self.only_remote_group(&**host) {
+                Some(only) => {
+                    let (all, holds) = (SnapshotScope::Cluster, |head: &Head| head.others == 0);
+                    Box::pin(self.read_group(host, (only, all), holds, wait_reason)).await?
+                }
+                None => None,
+            },
+        };
+        if let Some(found) = found {
+            let wide = database.filter(|_| found.scope() == SnapshotScope::Database);
+            wide.inspect(|database| _ = database.wide.fetch_add(1, Relaxed));
+            return Ok(Arc::new(found));
         }
         let snapshot = Arc::new(self.read(host, wait_reason).await?);
-        if let Some(database) = database.filter(|_| self.may_have_homes(&snapshot)) {
-            Box::pin(self.follow_home(&**host, database, groups, &snapshot)).await?;
+        match database.filter(|_| self.may_have_homes(&snapshot)) {
+            Some(database) => Box::pin(self.fit_to(host, database, groups, snapshot)).await,
+            None => Ok(snapshot),
         }
-        Ok(snapshot)
+    }
+
+    /// A narrow or a wide snapshot. `None`: shared rows have changed since the home was verified.
+    async fn read_spread(
+        self: &Arc<Tables>,
+        host: &SharedHost,
+        verified: Verified,
+        groups: Groups,
+        wait_reason: &LastWaitReason,
+    ) -> Result<Option<ClusterSnapshot>, String> {
+        if let (Groups::One(group), true) = (groups, verified.is_routed) {
+            let (narrow, holds) =
+                (SnapshotScope::Group(group.0), |it: &Head| verified.holds_at(it));
+            if let Some(found) = self.read_group(host, (group, narrow), holds, wait_reason).await? {
+                return Ok(Some(found));
+            }
+        }
+        let stamp = self.snapshot_stamp(host, verified.since).await?;
+        let is_current = stamp.shared_since.is_some_and(|since| since <= verified.until);
+        let late = self.open_late().filter(|_| is_current);
+        Ok(late.map(|late| ClusterSnapshot::wide(host, self, (late, stamp), wait_reason)))
+    }
+
+    /// Makes a snapshot of all groups one that the commits of this database follow.
+    async fn fit_to(
+        self: &Arc<Tables>,
+        host: &SharedHost,
+        database: &Database,
+        groups: Groups,
+        mut snapshot: Arc<ClusterSnapshot>,
+    ) -> Result<Arc<ClusterSnapshot>, String> {
+        let mut verified = self.follow_home(host, database, groups, &snapshot).await?;
+        if verified.is_spread() && snapshot.is_whole() {
+            snapshot = Arc::new(self.at_next_stamp(host, &snapshot).await?);
+            verified = self.follow_home(host, database, groups, &snapshot).await?;
+        }
+        // The commits of a database without a home take no stamps.
+        match verified.home.is_some() || snapshot.is_whole() {
+            true => Ok(snapshot),
+            false => Err(unread(&RequestError::TimedOut)),
+        }
     }
 
     /// The home of a database, by this member's copy of the first group if it has one.
@@ -204,6 +297,7 @@ impl Tables {
 
     /// Forgets all homes and their keepers. A repair may take the last moves back.
     pub fn forget_homes(&self) {
+        self.stamps.forget();
         for (number, Listed { database, .. }) in lock(&self.databases.known).iter() {
             *lock(&database.verified) = Verified::default();
             self.forget_site(*number);
@@ -226,8 +320,8 @@ impl Tables {
     pub(crate) fn database(&self, number: u32) -> Arc<Database> {
         let mut known = lock(&self.databases.known);
         let listed = known.entry(number).or_insert_with(|| {
-            let (has_home, verified, snapshots, commits) = Default::default();
-            let database = Database { number, has_home, verified, snapshots, commits };
+            let (has_home, verified, snapshots, commits, wide) = Default::default();
+            let database = Database { number, has_home, verified, snapshots, commits, wide };
             Listed { database: Arc::new(database), idle_since: None }
         });
         listed.idle_since = None;
@@ -256,7 +350,7 @@ impl Tables {
         let first = self.first().filter(|first| verified.whole_in() == Some(*first))?;
         let (head, reader) = self.newest_head(&**host, first)?;
         verified.holds_at(&head).then_some(())?;
-        self.snapshot_of_home(host, (first, head, Some(reader)), wait_reason)
+        self.snapshot_of_group(host, (first, head, Some(reader)), SnapshotScope::Home, wait_reason)
     }
 
     /// Runs reads of a snapshot on a thread that may wait, and again until nothing blocks them.
@@ -294,19 +388,24 @@ impl Tables {
     /// Learns the database's home from a snapshot of all groups, and keeps the invariant.
     async fn follow_home(
         &self,
-        host: &dyn Host,
+        host: &SharedHost,
         database: &Database,
         groups: Groups,
         snapshot: &Arc<ClusterSnapshot>,
-    ) -> Result<(), String> {
+    ) -> Result<Verified, String> {
         let (number, until) = (database.number, snapshot.timestamp());
         let since = snapshot.shared_since().unwrap_or(until);
         let mut verified = *lock(&database.verified);
         if since > verified.until {
-            let read = move |rows: Arc<dyn RowSnapshot>| Home::read(&*rows, number).ok();
-            let home = self.read_settled(host, snapshot, read).await?;
-            home.inspect(|home| self.adopt_site(home.lock_site(number)));
-            verified = Verified { home, since, until };
+            let read = move |rows: Arc<dyn RowSnapshot>| {
+                Some((Home::read(&*rows, number).ok()?, LockRanges::read(&*rows, number).ok()?))
+            };
+            let (home, ranges) = self.read_settled(&**host, snapshot, read).await?;
+            if let Some(Home { group, epoch, .. }) = home {
+                self.adopt_layout(LockLayout::new(number, (group, epoch), ranges));
+            }
+            verified = Verified { home, is_routed: false, since, until };
+            verified.is_routed = verified.is_spread() && self.routes_spread(host, snapshot).await?;
         }
         {
             let mut known = lock(&database.verified);
@@ -315,26 +414,37 @@ impl Tables {
                 database.has_home.store(known.home.is_some(), Relaxed);
             }
         }
-        let Some(home) = verified.whole_in() else { return Ok(()) };
+        let Some(home) = verified.whole_in() else { return Ok(verified) };
         // Notifications are committed in the first group, and a listener needs later timestamps.
         let first = self.first().filter(|first| groups == Groups::All && *first != home);
         let behind = [home].into_iter().chain(first).filter(|group| snapshot.is_ahead_of(*group));
         for group in behind.collect::<Vec<_>>() {
-            self.advance(host, group, until).await?;
+            self.advance(&**host, group, until).await?;
             snapshot.rest();
         }
-        Ok(())
+        Ok(verified)
     }
 
-    /// Has the locks of a database go to this keeper, unless a later one is known.
-    pub(crate) fn adopt_site(&self, site: LockSite) {
-        if site.is_common() {
-            return;
+    /// See [`Tables::route_spread_databases`].
+    pub(crate) async fn routes_spread(
+        &self,
+        host: &SharedHost,
+        snapshot: &Arc<ClusterSnapshot>,
+    ) -> Result<bool, String> {
+        if let Some(known) = self.databases.routes_spread.get() {
+            return Ok(*known);
         }
-        // The entry has the site forgotten in the end.
-        drop(self.database(site.database));
-        if self.locks.adopt(site) {
-            self.keepers.end_others(site);
+        let is_new = self.began_with_homes(host, snapshot).await?;
+        Ok(*self.databases.routes_spread.get_or_init(|| is_new))
+    }
+
+    /// Has the locks of a database go to these keepers, unless later ones are known.
+    pub(crate) fn adopt_layout(&self, layout: LockLayout) {
+        let main = layout.main;
+        // The entry has the layout forgotten in the end.
+        drop(self.database(main.database));
+        if self.locks.adopt(layout) {
+            self.keepers.end_earlier(main);
         }
     }
 

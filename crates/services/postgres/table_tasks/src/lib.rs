@@ -25,16 +25,18 @@ mod sequence_leader;
 mod sequences;
 mod settlement;
 mod sharding;
+mod shared_calls;
 mod silent_groups;
 mod snapshots;
 mod stage_cleanup;
 mod staging;
+mod stamps;
 mod table_reservations;
 mod waiting;
 
 pub use ::waiting::{WaitNotice, noticing_waits, without_waiting};
 pub use attempts::Attempts;
-pub use cluster_snapshot::ClusterSnapshot;
+pub use cluster_snapshot::{ClusterSnapshot, Touched};
 pub use commit::{Blocked, Blocker, Ending, Refused};
 pub use effects::changefeeds::{CopyWork, NoTopic, create_feed_topic, feed_relay};
 pub use effects::notifications::{NotificationBatch, Told, is_notification};
@@ -67,7 +69,7 @@ use outbox::Lane;
 use replica::RequestError;
 use snapshots::{Own, RouteCache, Snapshots, advances, group_heads};
 use sql_rows::{Command, Commit, DeletedRuns, Reader, RowCount, Timestamp, is_shared};
-use sql_transactions::{Route, Routes};
+use sql_transactions::{Route, Routes, RowSnapshot};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use store::{Proposable, StoreFailure};
@@ -86,9 +88,9 @@ pub struct Tables {
     newest: NewestReaders,
     /// Spans that this member's scans hop over.
     deleted: DeletedRuns,
-    /// Groups that did not answer when they were asked last, and a timestamp that none of their
-    /// commits has reached.
-    silent: Mutex<BTreeMap<GroupId, Option<Timestamp>>>,
+    /// Groups that did not answer when they were asked last.
+    silent: Mutex<BTreeSet<GroupId>>,
+    stamps: stamps::Stamps,
     finished: Finished,
     /// The last transaction that was decided because others waited for it.
     decided: Mutex<Option<u128>>,
@@ -185,6 +187,7 @@ impl Tables {
             newest: NewestReaders::default(),
             deleted: DeletedRuns::default(),
             silent: Mutex::default(),
+            stamps: stamps::Stamps::default(),
             finished: Finished::default(),
             decided: Mutex::default(),
             dead: Mutex::default(),
@@ -229,43 +232,50 @@ impl Tables {
         host: &SharedHost,
         wait_reason: &LastWaitReason,
     ) -> Result<ClusterSnapshot, String> {
-        if self.has_remote(&*host.engine())
-            && let Some(snapshot) = Box::pin(self.read_by_heads(host, wait_reason)).await?
-        {
-            return Ok(snapshot);
-        }
-        self.read_opened(host, wait_reason).await
-    }
-
-    /// The same with all groups open.
-    async fn read_opened(
-        self: &Arc<Tables>,
-        host: &SharedHost,
-        wait_reason: &LastWaitReason,
-    ) -> Result<ClusterSnapshot, String> {
         let CaughtUp { missing, first } = self.catch_up(&**host).await?;
-        let open = async || {
-            let snapshots = self.open_soon(&**host, &missing).await;
-            snapshots.map_err(|error| error.to_string())
-        };
-        let mut snapshots = match self.open_beside(&**host, first, &missing, Own::Shared).await {
+        let snapshots = match self.open_beside(&**host, first, &missing, Own::Shared).await {
             Ok(snapshots) => snapshots,
-            Err(_) => open().await?,
+            Err(_) => self.open_soon(&**host, &missing).await.map_err(|error| error.to_string())?,
         };
         if snapshots.readers.iter().any(|(_, reader)| reader.fence().is_some()) {
             return Err(repair::CLOSED.to_owned());
         }
-        if let Some(above) = self.above(&missing, snapshots.clock()) {
-            let (first, reader) = &snapshots.readers[0];
-            if reader.clock() < above {
-                // Whoever reads later does so at this timestamp or a later one, too.
-                let advanced = Box::pin(host.write(*first, Command::Advance(above))).await;
-                advanced.map_err(|error| unread(&error))?;
-                snapshots = open().await?;
+        let silent = missing.first().copied();
+        let snapshot = ClusterSnapshot::new(host, self, (snapshots, missing), wait_reason);
+        let snapshot = snapshot.map_err(|error| error.to_string())?;
+        match silent {
+            None => Ok(snapshot),
+            Some(_) if self.uses_stamps() => Box::pin(self.past_silent(host, &snapshot)).await,
+            Some(group) => {
+                drop(snapshot);
+                self.await_answer(&**host, group).await?;
+                Box::pin(self.read(host, wait_reason)).await
             }
         }
-        let snapshot = ClusterSnapshot::new(host, self, (snapshots, missing), wait_reason);
-        snapshot.map_err(|error| error.to_string())
+    }
+
+    /// For a snapshot that has left groups out. Whoever reads all groups later does so at its
+    /// timestamp or a later one.
+    async fn past_silent(
+        self: &Arc<Tables>,
+        host: &SharedHost,
+        snapshot: &ClusterSnapshot,
+    ) -> Result<ClusterSnapshot, String> {
+        let later = self.at_next_stamp(host, snapshot).await?;
+        if let Some(first) = self.first().filter(|first| later.is_ahead_of(*first)) {
+            self.advance(&**host, first, later.timestamp()).await?;
+            later.rest();
+        }
+        Ok(later)
+    }
+
+    /// The same rows as of a stamp, so that no commit which is sent from now on is among them.
+    pub(crate) async fn at_next_stamp(
+        self: &Arc<Tables>,
+        host: &SharedHost,
+        snapshot: &ClusterSnapshot,
+    ) -> Result<ClusterSnapshot, String> {
+        Ok(snapshot.at_stamp(self.snapshot_stamp(host, snapshot.timestamp()).await?))
     }
 
     /// A snapshot at a timestamp that a client names. `None` if no group has reached it, or if its
@@ -279,7 +289,11 @@ impl Tables {
         at: Timestamp,
         wait_reason: &LastWaitReason,
     ) -> Result<Option<ClusterSnapshot>, String> {
-        let snapshot = self.read_opened(host, wait_reason).await?;
+        let mut snapshot = self.read(host, wait_reason).await?;
+        if snapshot.timestamp() < at && self.uses_stamps() {
+            // A wide snapshot advances only the groups that it reads.
+            snapshot = self.at_next_stamp(host, &snapshot).await?;
+        }
         snapshot.back_to(at).map_err(|error| error.to_string())
     }
 
@@ -310,7 +324,7 @@ impl Tables {
             return Ok(None);
         }
         // This is asked again and again, and need not wait for a member that does not answer.
-        let silent = lock(&self.silent).keys().copied().collect();
+        let silent = lock(&self.silent).clone();
         let Snapshots { routes, .. } = self.open_all(host, &silent).await?;
         Ok(Some(routes).filter(|routes| routes.groups().len() > 1))
     }
@@ -335,8 +349,7 @@ impl Tables {
         key: &[u8],
         seen: Timestamp,
     ) -> bool {
-        // This member's copy of the first group may lag behind the database's home.
-        let home = database.filter(|_| is_shared(key)).and_then(Database::whole_in);
+        let home = database.filter(|_| is_shared(key)).and_then(|it| self.shared_copy(host, it));
         let route = home.map(Route::In).or_else(|| self.routes().map(|routes| routes.of(key)));
         let Some(Route::In(group)) = route else { return false };
         let is_written = |reader: Arc<Reader>| {
@@ -349,6 +362,16 @@ impl Tables {
         let is_written = memory::uncounted(|| self.newest.of(host, group).and_then(is_written));
         // Another member may not answer. Then the row counts as changed.
         is_written.unwrap_or(seen < Timestamp(u64::MAX))
+    }
+
+    /// The group that is asked about shared rows, unless that is the first one. This member's copy
+    /// of the first group may lag behind the home of a whole database.
+    fn shared_copy(&self, host: &dyn Host, database: &Database) -> Option<GroupId> {
+        if !database.is_spread() {
+            return database.whole_in();
+        }
+        let engine = host.engine();
+        self.routes()?.groups().iter().copied().find(|group| engine.holds(*group))
     }
 
     /// The first group of the tables, which is founded if there is none.

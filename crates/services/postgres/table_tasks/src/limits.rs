@@ -37,10 +37,15 @@ pub(crate) const CLEANUP_INTERVAL: Duration = Duration::from_secs(2);
 pub(crate) const COPY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Pause before a member without a copy looks again whether a transaction has ended.
 pub(crate) const REMOTE_INTERVAL: Duration = Duration::from_millis(5);
-/// The feature level from which members ask leaders for the clocks of their groups …
-pub(crate) const HEADS_LEVEL: u32 = 7;
-/// … and how long they wait for the answer, before they make a read barrier themselves.
+/// How long a member waits for the clock of a remote group, before it makes a read barrier itself.
 pub(crate) const HEAD_CALL: Duration = Duration::from_secs(1);
+/// How long the counter may take to give a stamp. The member then asks again.
+pub(crate) const STAMP_CALL: Duration = Duration::from_millis(500);
+/// Snapshots share a timestamp only when no commit has taken a stamp for twice the time of the
+/// last commit: at least for so long …
+pub(crate) const COMMIT_TIME_MIN: Duration = Duration::from_millis(2);
+/// … and a slower commit counts as one of this time.
+pub(crate) const COMMIT_TIME_MAX: Duration = Duration::from_secs(2);
 /// A scan that announces so many rows also asks the groups of the ranges that follow …
 pub(crate) const LONG_SCAN_ROWS: usize = 256;
 /// … up to so many ranges.
@@ -92,6 +97,16 @@ pub(crate) const MEASUREMENT_ROUNDS: u64 = 1440;
 /// Work per second from which the balancer moves databases away from a node: that of about 3,000
 /// point reads.
 pub(crate) const BUSY_NODE: u64 = 3_000 * sql_transactions::Work::UNIT;
+/// The feature level from which members ask leaders for the clocks of their groups.
+pub(crate) const HEADS_LEVEL: u32 = 7;
+/// A statement that needs more requests to get its locks in order tries to get them by keeper.
+pub(crate) const UNSORTED_ASKS: usize = 4;
+/// Rows whose changes the balancer looks at.
+pub(crate) const SAMPLED_CHANGES: usize = 10_000;
+/// A split by tenant is undone after so many rounds without a gain …
+pub(crate) const TRIAL_ROUNDS: u32 = 3;
+/// … and not tried again for so many.
+pub(crate) const REFUSED_SPLIT_ROUNDS: u32 = 24 * 60;
 /// Least time between two looks for databases that need a home or a move.
 pub(crate) const HOME_INTERVAL: Duration = Duration::from_millis(100);
 /// Databases that move at once.

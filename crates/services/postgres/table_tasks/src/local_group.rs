@@ -43,9 +43,10 @@ impl Tables {
     /// Whether this member follows the leader of the locks with a copy, and grants bring it read
     /// indexes.
     pub fn follows_locks(&self, host: &dyn Host, database: Option<&Database>) -> bool {
-        let home = database.and_then(Database::home).map(|home| home.group);
-        self.first()
-            .is_some_and(|first| home.is_none_or(|home| home == first) && self.follows(host, first))
+        let home = database.and_then(Database::home);
+        let is_whole_in =
+            |first| home.is_none() || database.and_then(Database::whole_in) == Some(first);
+        self.first().is_some_and(|first| is_whole_in(first) && self.follows(host, first))
     }
 
     pub(crate) fn follows(&self, host: &dyn Host, group: GroupId) -> bool {

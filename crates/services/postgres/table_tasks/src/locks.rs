@@ -1,10 +1,12 @@
 //! Locks that all nodes know: the part of the member whose sessions want them.
 //!
-//! The leader of a database's home keeps them (`lock_leader`). This member remembers what its
-//! sessions have, so that a new keeper can learn it (`member_locks`). Invariant: a lock that the
-//! keeper may have given, or was handed, is either known here or about to be freed there.
+//! The leader of a database's home keeps them, or that of their row's group (`lock_leader`). This
+//! member remembers what its sessions have, so that a new keeper can learn it (`member_locks`).
+//! Invariant: a lock that the keeper may have given, or was handed, is either known here or about
+//! to be freed there.
 
 pub(crate) mod commit_notices;
+mod deadlocks;
 mod guards;
 pub(crate) mod keepers;
 pub(crate) mod lock_leader;
@@ -16,17 +18,18 @@ pub(crate) use member_locks::MemberLocks;
 use crate::homes::load_balancer;
 use crate::limits::{
     ASKED_BYTES_MAX, CLUSTER_TIMEOUT, DELEGATIONS_LEVEL, LOCK_BYTES_MAX, LOCK_CALL, LOCK_INTERVAL,
-    LOCKS_LEVEL, RETRY_INTERVAL, WRITER_TIMEOUT,
+    LOCKS_LEVEL, RETRY_INTERVAL, UNSORTED_ASKS, WRITER_TIMEOUT,
 };
 use crate::snapshots::group_heads;
-use crate::{LastWaitReason, Tables, lock, sequences};
+use crate::{Groups, LastWaitReason, Tables, lock, sequences, stamps};
 use bytes::Bytes;
 use clocks::{GroupId, LogIndex, NodeId, Term};
 use member_locks::Asking;
 use sql_rows::Timestamp;
 use sql_transactions::{
-    Given, GivenEnd, Grant, GrantTime, Handover, LockAnswer, LockAsk, LockCall, LockName, LockSite,
-    Recall, RowSnapshot, Scope, SequenceCall, SessionLock, WaitPolicy, WantedLock, is_advisory,
+    Given, GivenEnd, Grant, GrantTime, Handover, KeeperRole, LockAnswer, LockAsk, LockCall,
+    LockLayout, LockName, LockSite, Recall, RowSnapshot, Scope, SequenceCall, SessionLock, SiteId,
+    WaitPolicy, WantedLock, is_advisory,
 };
 use std::future::ready;
 use std::sync::Arc;
@@ -102,8 +105,13 @@ pub trait LockOwners: Send + Sync {
     /// Whether an open transaction may have changed this row.
     fn has_open_change(&self, row: &Bytes) -> bool;
 
-    /// From now on, only this keeper delegates the locks of its database.
-    fn follow_site(&self, _site: LockSite) {}
+    /// Which sessions wait for which, for locks that this member gives by itself.
+    fn waits(&self) -> Vec<(u64, u64)> {
+        Vec::new()
+    }
+
+    /// From now on, only these keepers delegate the locks of their database, or later ones.
+    fn follow_layout(&self, _layout: &Arc<LockLayout>) {}
 
     /// The database has no keeper of its own any more.
     fn forget_site(&self, _database: u32) {}
@@ -139,7 +147,8 @@ impl Tables {
         level.load(Ordering::Relaxed) >= needed
     }
 
-    /// Asks the leader for locks. A session that waits is woken once it can ask again.
+    /// Asks for the first locks of a wish, as far as one keeper has them. A session that waits is
+    /// woken once it can ask again.
     pub async fn lock(self: &Arc<Tables>, host: &SharedHost, wish: &LockWish) -> LockEnding {
         let Some(first) = self.first().filter(|_| self.shares_locks(&**host)) else {
             return LockEnding::Unknown;
@@ -164,31 +173,63 @@ impl Tables {
         let give_up =
             host.now().after(if can_do_without { WRITER_TIMEOUT } else { CLUSTER_TIMEOUT });
         while host.now() < give_up {
-            let (asking, site) = Asking::begin(&self.locks, &wish, first);
-            let call = LockCall::Ask(self.ask_of(&**host, site, &wish));
-            let answer = self.call_leader(&**host, site, &call).await;
-            if let Some(LockAnswer::Given(given)) = &answer {
-                if !asking.note(site, given) {
-                    // The old leader may be this member, which answers without any wait.
-                    host.pause(RETRY_INTERVAL).await;
-                    continue;
-                }
-                if let Some(grant) = &given.grant {
-                    host.spawn(Box::pin(Arc::clone(self).accept(
-                        Arc::clone(host),
-                        (site, given.term),
-                        grant.clone(),
-                    )));
-                }
-                return ending(&wish, site, given);
+            if let Some(ending) = self.ask_keepers(host, &wish, first).await {
+                return ending;
             }
-            // What it may have got is freed before it asks again.
-            drop(asking);
-            Box::pin(self.prepare_next_call(host, site, answer)).await;
         }
         match can_do_without {
             true => LockEnding::Unknown,
             false => LockEnding::Refused("the leader of the tables does not answer".to_owned()),
+        }
+    }
+
+    /// The same locks in the order of their keepers, if that saves many requests.
+    pub fn by_keeper(&self, session: u64, locks: &[WantedLock]) -> Option<Vec<WantedLock>> {
+        let layout = (locks.len() > UNSORTED_ASKS).then(|| self.locks.layout_of(session))??;
+        let keeper = |lock: &WantedLock| layout.ranges.keepers(&lock.key).next();
+        let keepers: Vec<_> = locks.iter().map(keeper).collect();
+        (keepers.chunk_by(PartialEq::eq).count() > UNSORTED_ASKS).then(|| {
+            let mut sorted: Vec<_> = keepers.into_iter().zip(locks).collect();
+            sorted.sort_by_key(|(keeper, _)| *keeper);
+            sorted.into_iter().map(|(_, lock)| lock.clone()).collect()
+        })
+    }
+
+    /// `None`: the session has to ask again.
+    async fn ask_keepers(
+        self: &Arc<Tables>,
+        host: &SharedHost,
+        wish: &LockWish,
+        first: GroupId,
+    ) -> Option<LockEnding> {
+        let (asking, mut place) = (Asking::begin(&self.locks, wish, first), 0);
+        loop {
+            let (site, wanted) = (asking.sites[place], asking.wanted);
+            let call = LockCall::Ask(self.ask_of(&**host, site, wish, wanted));
+            let answer = self.call_leader(&**host, site, &call).await;
+            let Some(LockAnswer::Given(mut given)) = answer else {
+                // What it may have got is freed before it asks again.
+                drop(asking);
+                Box::pin(self.prepare_next_call(host, site, answer)).await;
+                return None;
+            };
+            if let Some(grant) = given.grant.take().filter(|_| asking.accepts(site, &given)) {
+                let accept = Arc::clone(self).accept(Arc::clone(host), (site, given.term), grant);
+                host.spawn(Box::pin(accept));
+            }
+            place += 1;
+            if place < asking.sites.len() && !given.taken.is_empty() && asking.accepts(site, &given)
+            {
+                continue;
+            }
+            if asking.note((site, &given), wish.wait_policy, host.wall_ms().unsigned_abs()) {
+                let changes = given.taken.iter().map(|(_, at)| *at);
+                changes.max().into_iter().for_each(|at| self.stamps.note_change(at));
+                return Some(ending(wish, site, &given));
+            }
+            // The old leader may be this member, which answers without any wait.
+            host.pause(RETRY_INTERVAL).await;
+            return None;
         }
     }
 
@@ -200,12 +241,12 @@ impl Tables {
         (site, term): (LockSite, Term),
         grant: Grant,
     ) {
-        let clock = match site.is_common() {
-            true => {
-                self.read_opened(&host, &LastWaitReason::default()).await.map(|it| it.timestamp())
-            }
-            false => self.verify_home(&host, site.database).await.map(|it| it.timestamp()),
-        };
+        let database = (!site.is_common()).then(|| self.database(site.database));
+        let is_whole = database.as_ref().is_some_and(|database| !database.is_spread());
+        let (groups, met) =
+            (if is_whole { Groups::Home } else { Groups::All }, LastWaitReason::default());
+        let clock = self.read_for(&host, database.as_deref(), groups, &met).await;
+        let clock = clock.map(|snapshot| snapshot.timestamp());
         if let (Ok(clock), Some(owners)) = (clock, self.locks.owners.get()) {
             owners.accept((site, term), &grant, clock);
         }
@@ -224,18 +265,26 @@ impl Tables {
         }
     }
 
-    fn ask_of(&self, host: &dyn Host, site: LockSite, wish: &LockWish) -> LockAsk {
+    fn ask_of(
+        &self,
+        host: &dyn Host,
+        site: LockSite,
+        wish: &LockWish,
+        locks: &[WantedLock],
+    ) -> LockAsk {
         LockAsk {
             member: host.member(),
             session: wish.session,
             turn: self.locks.next_turn(),
             delegates: self.delegates_locks(host),
-            wants_index: self.first() == Some(site.group) && self.follows(host, site.group),
+            wants_index: self.first() == Some(site.group)
+                && site.role == KeeperRole::Only
+                && self.follows(host, site.group),
             wait_policy: wish.wait_policy,
             enough: u32::try_from(wish.enough).unwrap_or(u32::MAX),
             seen: wish.seen,
             waits: wish.waits.clone(),
-            locks: wish.locks.clone(),
+            locks: locks.to_vec(),
         }
     }
 
@@ -247,7 +296,7 @@ impl Tables {
         call: &LockCall,
     ) -> Option<LockAnswer> {
         let leader = self.likely_leader(host, site.group)?;
-        let answer = call_about(host, site, leader, call).await;
+        let answer = call_about(host, (site, None), leader, call).await;
         self.note_leader(
             site.group,
             match answer {
@@ -320,6 +369,8 @@ impl Tables {
             Some(crate::homes::relays::KIND) => {
                 return Box::pin(ready(Some(self.on_relay_call(&content))));
             }
+            Some(stamps::KIND) => return self.on_stamp_call(host, content),
+            Some(deadlocks::KIND) => return Box::pin(ready(Some(self.own_waits().encode()))),
             Some(load_balancer::KIND) => return Box::pin(ready(Some(self.take_work()))),
             _ => {}
         }
@@ -327,13 +378,31 @@ impl Tables {
         else {
             return Box::pin(ready(None));
         };
-        if site.is_some_and(|site| !self.is_of_tables(&*host, site.group)) {
+        // Without a first group, this member leads nothing.
+        let common = LockSite::common(self.first().unwrap_or(GroupId::CONSISTENT_CORE));
+        let Some((site, layout)) = site else { return self.on_lock_call(host, common, call) };
+        if !self.is_of_tables(&*host, site.group) {
             return Box::pin(ready(None));
         }
-        site.inspect(|site| self.adopt_site(*site));
-        // Without a first group, this member leads nothing.
-        let first = self.first().unwrap_or(GroupId::CONSISTENT_CORE);
-        let site = site.unwrap_or(LockSite::common(first));
+        // The entry keeps the database's keepers from ending as idle.
+        drop(self.database(site.database));
+        layout.into_iter().for_each(|layout| self.adopt_layout(layout));
+        if self.locks.layout(site.database).is_some_and(|known| known.main.epoch >= site.epoch) {
+            return self.on_lock_call(host, site, call);
+        }
+        let tables = Arc::clone(self);
+        Box::pin(async move {
+            host.within(LOCK_CALL / 2, tables.verify_home(&host, site.database)).await;
+            tables.on_lock_call(host, site, call).await
+        })
+    }
+
+    fn on_lock_call(
+        self: &Arc<Tables>,
+        host: SharedHost,
+        site: LockSite,
+        call: LockCall,
+    ) -> Pending<Option<Bytes>> {
         let answer = match call {
             LockCall::Ask(_) | LockCall::Free(_) | LockCall::FreeWithCommit(_)
                 if site.group == GroupId::CONSISTENT_CORE =>
@@ -355,11 +424,11 @@ impl Tables {
             LockCall::Recall { term, guard, recall } => {
                 let mut handover = Handover { turn: 0, sessions: Vec::new() };
                 let note = &mut |held| handover = self.locks.note_handover(guard, held);
-                self.locks
-                    .owners
-                    .get()
-                    .into_iter()
-                    .for_each(|all| all.hand_over((site, term), &recall, note));
+                if let Some(owners) = self.locks.owners.get() {
+                    // Another thread may have adopted it just now, and not told them yet.
+                    self.locks.layout(site.database).inspect(|it| owners.follow_layout(it));
+                    owners.hand_over((site, term), &recall, note);
+                }
                 LockAnswer::HandedOver(handover)
             }
             LockCall::OpenChanges(mut rows) => {
@@ -413,11 +482,12 @@ pub(crate) async fn call_member(
 /// The same for a call to or from the keeper of a site.
 pub(crate) async fn call_about(
     host: &dyn Host,
-    site: LockSite,
+    (site, layout): (LockSite, Option<&LockLayout>),
     member: NodeId,
     call: &LockCall,
 ) -> Option<LockAnswer> {
-    let answer = host.within(LOCK_CALL, host.call(member, site.wrap(call.encode()))).await??;
+    let answer =
+        host.within(LOCK_CALL, host.call(member, site.wrap(layout, call.encode()))).await??;
     LockAnswer::decode(answer).ok()
 }
 
@@ -433,15 +503,14 @@ pub(crate) async fn free((host, tables): (SharedHost, Arc<Tables>)) {
                 None => std::future::pending().await,
             }
         };
-        if let Some((database, freed)) = first_of(next, told).await {
-            telling.push(tell_freed(&host, &tables, database, LockCall::Free(freed)));
+        if let Some((site, freed)) = first_of(next, told).await {
+            telling.push(tell_freed(&host, &tables, site, LockCall::Free(freed)));
         }
     }
 }
 
-async fn tell_freed(host: &SharedHost, tables: &Arc<Tables>, database: u32, call: LockCall) {
-    while let Some(first) = tables.first() {
-        let site = tables.locks.site(database, first);
+async fn tell_freed(host: &SharedHost, tables: &Arc<Tables>, id: SiteId, call: LockCall) {
+    while let Some(site) = tables.first().and_then(|first| tables.locks.site(id, first)) {
         let answer = tables.call_leader(&**host, site, &call).await;
         if let Some(LockAnswer::Freed(term)) = answer
             && tables.locks.is_last_keeper(site, term)
@@ -450,5 +519,5 @@ async fn tell_freed(host: &SharedHost, tables: &Arc<Tables>, database: u32, call
         }
         Box::pin(tables.prepare_next_call(host, site, answer)).await;
     }
-    tables.locks.end_telling(database);
+    tables.locks.end_telling(id);
 }

@@ -1,26 +1,23 @@
 //! Silent Groups: lets transactions go on that need no rows of a group without a majority.
 //!
 //! Only the first read waits for such a group in vain. Those after it leave the group out, until it
-//! answers again.
+//! answers again. Their stamp still orders them after all that it has committed. Below feature
+//! level 8 there are no stamps, and reads wait for all groups.
 
 use crate::limits::{CLUSTER_TIMEOUT, LISTENING_INTERVAL, SILENCE};
 use crate::{Tables, lock, unread};
 use clocks::GroupId;
 use replica::RequestError;
-use sql_rows::Timestamp;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use tasks::join::all;
 use tasks::{Host, SharedHost};
 
-/// A group has fewer commits than this that a member does not know of.
-pub(crate) const COMMITS_UNHEARD_MAX: u64 = 1 << 32;
-
 /// Asks silent groups again until it is dropped.
 pub(crate) async fn run((host, tables): (SharedHost, Arc<Tables>)) {
     loop {
         host.pause(LISTENING_INTERVAL).await;
-        let silent: Vec<GroupId> = lock(&tables.silent).keys().copied().collect();
+        let silent: Vec<GroupId> = lock(&tables.silent).iter().copied().collect();
         let ask = async |group| (group, answers(&*host, group).await);
         for (group, heard) in all(silent.into_iter().map(ask)).await {
             if heard {
@@ -54,7 +51,7 @@ impl Tables {
     ) -> Result<BTreeSet<GroupId>, String> {
         let silent = lock(&self.silent).clone();
         let (missing, asked): (Vec<GroupId>, Vec<GroupId>) =
-            others.partition(|group| silent.contains_key(group));
+            others.partition(|group| silent.contains(group));
         let mut missing = BTreeSet::from_iter(missing);
         let ask = async |group| {
             let heard = if group == first {
@@ -73,7 +70,7 @@ impl Tables {
                 Ok(()) => {}
                 Err(error) if group == first => return Err(unread(&error)),
                 Err(_) => {
-                    lock(&self.silent).entry(group).or_default();
+                    lock(&self.silent).insert(group);
                     missing.insert(group);
                 }
             }
@@ -85,7 +82,7 @@ impl Tables {
     pub(crate) async fn hears(&self, host: &dyn Host, group: GroupId) -> bool {
         let is_heard = hear(host, group).await.is_ok();
         if !is_heard {
-            lock(&self.silent).entry(group).or_default();
+            lock(&self.silent).insert(group);
         }
         is_heard
     }
@@ -98,19 +95,6 @@ impl Tables {
     }
 
     pub(crate) fn is_silent(&self, group: GroupId) -> bool {
-        lock(&self.silent).contains_key(&group)
-    }
-
-    /// A timestamp that none of the missing groups had reached when it fell silent. Whoever reads
-    /// without them reads at this one or a later one. Then what follows is later than what they
-    /// have committed. A group that goes on for other members can pass it (`ClusterSnapshot`,
-    /// doubtful).
-    pub(crate) fn above(&self, missing: &BTreeSet<GroupId>, clock: Timestamp) -> Option<Timestamp> {
-        let leap = Timestamp(clock.0 + COMMITS_UNHEARD_MAX);
-        let mut silent = lock(&self.silent);
-        let above = |group| {
-            silent.get_mut(group).map_or(leap, |above: &mut Option<_>| *above.get_or_insert(leap))
-        };
-        missing.iter().map(above).max()
+        lock(&self.silent).contains(&group)
     }
 }

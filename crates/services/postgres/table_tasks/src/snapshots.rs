@@ -9,6 +9,7 @@ pub(crate) mod group_heads;
 
 use self::group_heads::Head;
 use crate::limits::{COPY_TIMEOUT, OPENING_INTERVAL};
+use crate::stamps::Stamp;
 use crate::waiting::apart;
 use crate::{Tables, lock};
 use clocks::GroupId;
@@ -140,42 +141,12 @@ impl Snapshots {
         assert!(self.late.is_empty(), "all groups are open");
         self.readers.iter().map(|(_, reader)| &**reader)
     }
-
-    pub(crate) fn clock(&self) -> Timestamp {
-        newest_clock(self.clocks())
-    }
-}
-
-/// What a snapshot takes its timestamp from: see [`Reader`].
-pub(crate) trait Clocks {
-    fn clock(&self) -> Timestamp;
-    fn horizon(&self) -> Timestamp;
-    fn shared_since(&self) -> Result<Timestamp, StoreFailure>;
-    fn feature_level(&self) -> u32;
-}
-
-impl Clocks for Reader {
-    fn clock(&self) -> Timestamp {
-        Reader::clock(self)
-    }
-
-    fn horizon(&self) -> Timestamp {
-        Reader::horizon(self)
-    }
-
-    fn shared_since(&self) -> Result<Timestamp, StoreFailure> {
-        Reader::shared_since(self)
-    }
-
-    fn feature_level(&self) -> u32 {
-        Reader::feature_level(self)
-    }
 }
 
 /// The last commit of the group that is ahead, so that no acknowledged transaction is missing.
-fn newest_clock<'a, C: Clocks + 'a>(groups: impl Iterator<Item = &'a C>) -> Timestamp {
+fn newest_clock<'a>(groups: impl Iterator<Item = &'a Reader>) -> Timestamp {
     let known = if planted(Bug::FirstClockRead) { 1 } else { usize::MAX };
-    groups.take(known).map(Clocks::clock).max().unwrap_or_default()
+    groups.take(known).map(Reader::clock).max().unwrap_or_default()
 }
 
 /// When a snapshot reads.
@@ -193,8 +164,8 @@ pub(crate) struct Moment {
 
 impl Moment {
     /// `groups` has the first one first.
-    pub(crate) fn newest<'a, C: Clocks + 'a>(
-        groups: impl Iterator<Item = &'a C> + Clone,
+    pub(crate) fn newest<'a>(
+        groups: impl Iterator<Item = &'a Reader> + Clone,
     ) -> Result<Moment, StoreFailure> {
         let first = groups.clone().next().expect("there is a first group");
         let timestamp = newest_clock(groups.clone());
@@ -202,6 +173,10 @@ impl Moment {
         let shared_since =
             (shared_at <= first.clock()).then(|| first.shared_since().ok()).flatten();
         Ok(Moment { timestamp, shared_at, shared_since, feature_level: first.feature_level() })
+    }
+
+    pub(crate) fn of_stamp(Stamp { at, shared_since, feature_level }: Stamp) -> Moment {
+        Moment { timestamp: at, shared_at: shared_since.unwrap_or(at), shared_since, feature_level }
     }
 
     pub(crate) fn back_to(self, all: &Snapshots, at: Timestamp) -> Result<Moment, StoreFailure> {
@@ -213,8 +188,8 @@ impl Moment {
 
 /// A timestamp at which the first group has the same shared rows as at `timestamp`. All groups know
 /// of changes to them, so the group that is ahead can tell.
-fn shared_at<'a, C: Clocks + 'a>(
-    mut groups: impl Iterator<Item = &'a C>,
+fn shared_at<'a>(
+    mut groups: impl Iterator<Item = &'a Reader>,
     timestamp: Timestamp,
 ) -> Result<Timestamp, StoreFailure> {
     let first = groups.next().expect("there is a first group");
@@ -222,7 +197,7 @@ fn shared_at<'a, C: Clocks + 'a>(
         return Ok(timestamp);
     }
     let ahead = groups.find(|one| one.clock() == timestamp && one.horizon() > Timestamp(0));
-    let since = ahead.map_or(Ok(timestamp), Clocks::shared_since)?;
+    let since = ahead.map_or(Ok(timestamp), Reader::shared_since)?;
     Ok(if since <= first.clock() { first.clock() } else { timestamp })
 }
 

@@ -22,7 +22,7 @@ use sql_rows::{
     StageHolder, StagedKey, Timestamp,
 };
 use sql_transactions::spill::SpillError;
-use sql_transactions::{Bulk, KeyStream, Phase, Progress, Route};
+use sql_transactions::{Bulk, Home, KeyStream, Phase, Progress, Route};
 use std::collections::BTreeMap;
 use std::iter::Peekable;
 use std::sync::Arc;
@@ -157,7 +157,7 @@ impl Tables {
     /// # Errors
     /// Nothing was written. Stage it again once the blocker is gone.
     pub async fn commit_staged(
-        &self,
+        self: &Arc<Tables>,
         host: &SharedHost,
         attempts: &Attempts,
         staging: &mut Staging,
@@ -165,11 +165,13 @@ impl Tables {
     ) -> Result<Ending, Blocker> {
         let Some(stages) = staging.stages.take() else { return Err(Blocker::LostStage) };
         let mut commit = rest.clone();
+        let watch = commit.reads.pop_if(|last| Home::watched_by(last).is_some());
         commit.reads.extend(staging.bulk.ranges.iter().cloned());
         if commit.start() < staging.last_read {
             let nothing = Span { start: Bytes::new(), end: Bytes::new() };
             commit.reads.push(Read { span: nothing, since: staging.last_read });
         }
+        commit.reads.extend(watch);
         let names = stages.names();
         let ended = self.commit_or(host, attempts, (commit, &names), IfBlocked::WaitBriefly).await;
         ended.map_err(|blocked| blocked.by)

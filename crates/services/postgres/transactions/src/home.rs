@@ -21,7 +21,7 @@ use store::codec::{get_u8, get_u32};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Home {
     pub group: GroupId,
-    /// Grows whenever the database gets another home.
+    /// Grows whenever the database gets another home, or other keepers of its locks.
     pub epoch: u32,
     pub state: HomeState,
 }
@@ -77,7 +77,12 @@ impl Home {
     /// The key of the row that records the home of a database.
     #[must_use]
     pub fn key(database: u32) -> Bytes {
-        key_of(&[HOMES[0], HOMES[1], HOMES[2], database])
+        Home::neighbour_key(0, database)
+    }
+
+    /// The key of another shared row about the place of a database.
+    pub(crate) fn neighbour_key(distance: u32, database: u32) -> Bytes {
+        key_of(&[HOMES[0], HOMES[1], HOMES[2] + distance, database])
     }
 
     /// `None`: the database has no such row yet.
@@ -133,65 +138,6 @@ impl Home {
     pub fn watched_by(read: &Read) -> Option<u32> {
         let database = u32::from_be_bytes(*read.span.start.last_chunk()?);
         (read.span == Home::watch(database, read.since).span).then_some(database)
-    }
-
-    /// The keeper of the database's locks.
-    #[must_use]
-    pub fn lock_site(&self, database: u32) -> LockSite {
-        LockSite { database, group: self.group, epoch: self.epoch }
-    }
-}
-
-/// Names a keeper of locks: the leader of `group` keeps those of `database`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct LockSite {
-    /// [`LockSite::COMMON`] stands for all databases that have no home.
-    pub database: u32,
-    pub group: GroupId,
-    /// See [`Home::epoch`].
-    pub epoch: u32,
-}
-
-impl LockSite {
-    pub const COMMON: u32 = 0;
-    /// The first byte of a call about the locks of one database.
-    pub const KIND: u8 = 66;
-
-    /// The keeper for the databases that have no home.
-    #[must_use]
-    pub fn common(first: GroupId) -> LockSite {
-        LockSite { database: LockSite::COMMON, group: first, epoch: 0 }
-    }
-
-    #[must_use]
-    pub fn is_common(self) -> bool {
-        self.database == LockSite::COMMON
-    }
-
-    /// Addresses an encoded call to this keeper, or from it.
-    #[must_use]
-    pub fn wrap(self, call: Bytes) -> Bytes {
-        if self.is_common() {
-            return call;
-        }
-        let site = key_of(&[self.database, self.group.0, self.epoch]);
-        [&[LockSite::KIND][..], &site, &call].concat().into()
-    }
-
-    /// Takes the site from the front of a call. `None`: the call concerns the common one.
-    ///
-    /// # Errors
-    /// The call is damaged.
-    pub fn unwrap(call: &mut Bytes) -> Result<Option<LockSite>, DecodeError> {
-        if call.first() != Some(&LockSite::KIND) {
-            return Ok(None);
-        }
-        get_u8(call)?;
-        let (database, group, epoch) = (get_u32(call)?, GroupId(get_u32(call)?), get_u32(call)?);
-        match database {
-            LockSite::COMMON => Err(DecodeError("a call names no database")),
-            _ => Ok(Some(LockSite { database, group, epoch })),
-        }
     }
 }
 

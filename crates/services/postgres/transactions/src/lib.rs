@@ -12,6 +12,7 @@ mod large_value;
 mod load_balance;
 mod lock_call;
 mod lock_keeper;
+mod lock_layout;
 mod lock_names;
 mod lock_table;
 mod long_row;
@@ -28,15 +29,16 @@ mod sequence_row;
 mod shard_mover;
 mod size_balance;
 pub mod spill;
+mod stamp_counter;
+mod tenant_split;
 mod transaction;
 mod two_phase_commit;
+mod wait_graph;
 
 pub use bulk::{Bulk, KeyStream, SortedKeys};
 pub use co_written::{Changed, united};
 pub use delegations::{Admission, Delegation, Delegations, Extent, Grant, OwnDelegations, Recall};
-pub use home::{
-    DatabaseRows, Home, HomeState, LockSite, database_guard_key, database_guards, outbox_trace,
-};
+pub use home::{DatabaseRows, Home, HomeState, database_guard_key, database_guards, outbox_trace};
 pub use large_value::{LargeValue, REFERENCE_BYTES};
 pub use load_balance::{DatabaseLoad, LoadBalance, Work};
 pub use lock_call::{
@@ -44,6 +46,7 @@ pub use lock_call::{
     LockAsk, LockCall, SessionReport, WaitPolicy, guard_key,
 };
 pub use lock_keeper::{LockKeeper, Locked, OpenChanges, Wakes};
+pub use lock_layout::{KeeperRole, LockLayout, LockRanges, LockSite, SiteId};
 pub use lock_names::{LockMode, LockName, Scope, WantedLock, is_advisory};
 pub use lock_table::{Attempt, LockTable, SessionLock};
 pub use long_row::{LONG_ROWS_LEVEL, Pieces, RowName};
@@ -53,7 +56,7 @@ pub use recent_holders::RecentHolders;
 pub use reserved_rows::{ReservationRequests, ReservedRows};
 pub use routes::{Route, Routes};
 pub use row_set::{ROW_SETS_LEVEL, RowParts, RowSet, locks_overlap, row_hash};
-pub use row_snapshot::{Direction, Row, RowSnapshot, Unready};
+pub use row_snapshot::{Direction, Row, RowSnapshot, SnapshotScope, Unready};
 pub use sequence_call::{
     SequenceAction, SequenceAnswer, SequenceCall, SequenceDefinition, SequenceReply,
     SequenceRequest,
@@ -64,8 +67,11 @@ pub use shard_mover::{Action, ShardMover};
 pub use size_balance::{
     GroupSize, KeyRange, SizeBalance, SizeStep, StepKind, Weights, detach, is_detached,
 };
+pub use stamp_counter::{StampCounter, StampRequest};
+pub use tenant_split::{TenantKey, TenantSplit, groups_for};
 pub use transaction::{
     Check, CursorSnapshot, KeySet, OUTBOX_STORAGES, ReadAhead, ReadMark, RowSorter, Savepoint,
     Transaction,
 };
 pub use two_phase_commit::{TwoPhaseCommit, Verdict};
+pub use wait_graph::{WaitGraph, WaitingSession};

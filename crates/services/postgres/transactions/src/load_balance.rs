@@ -3,17 +3,19 @@
 //! The sessions of a database that has moved run at its home's leader. Those of the first group run
 //! where their clients connect, which spreads their reads. So a move can also do harm, and the
 //! model below decides. It plans greedily, and keeps the plan only if the busiest node gains
-//! enough.
+//! enough. A database that is too busy for any node can be split (`tenant_split`).
 //!
 //! Not here: counting the work, and the moves (`table_tasks`).
 
 use clocks::{GroupId, NodeId};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Moves in one plan.
 const MOVES_MAX: usize = 16;
 /// The busiest node must lose this part of its load.
 const LEAST_GAIN_PART: u64 = 10;
+/// After a split, it may keep at most this part.
+const SPLIT_LOAD_MAX: f64 = 0.8;
 
 /// A move costs sessions their transparent failover, so a database with less than this part of the
 /// busiest load stays.
@@ -24,6 +26,8 @@ const LEAST_LOAD_PART: u64 = 100;
 pub struct Work {
     pub snapshots: u64,
     pub commits: u64,
+    /// Those of the snapshots that have taken stamps.
+    pub wide: u64,
 }
 
 /// The work of one database.
@@ -32,6 +36,8 @@ pub struct DatabaseLoad {
     pub home: GroupId,
     /// Only whole databases move.
     pub is_whole: bool,
+    /// It is spread, and its sessions run at the leaders of their rows.
+    pub is_routed: bool,
     pub work: BTreeMap<NodeId, Work>,
 }
 
@@ -55,9 +61,27 @@ impl Work {
         Work::UNIT * self.snapshots + 4 * self.commits
     }
 
+    /// For the leader of the first group, if the database is spread.
+    fn for_stamps(self) -> u64 {
+        self.commits + self.wide
+    }
+
+    /// For each leader, which has to advance its group for a wide snapshot.
+    fn for_advances(self) -> u64 {
+        4 * self.wide
+    }
+
     /// For the leader and for the session's node, if they differ.
     fn apart(self) -> (u64, u64) {
         (self.snapshots + 4 * self.commits, 3 * self.snapshots + 2 * self.commits)
+    }
+}
+
+impl DatabaseLoad {
+    fn total(&self) -> Work {
+        let sum = |count: fn(&Work) -> u64| self.work.values().map(count).sum();
+        let (snapshots, commits) = (sum(|it| it.snapshots), sum(|it| it.commits));
+        Work { snapshots, commits, wide: sum(|it| it.wide) }
     }
 }
 
@@ -85,6 +109,52 @@ impl LoadBalance {
             }
         }
         if best.0 <= before - before / LEAST_GAIN_PART { best.1 } else { BTreeMap::new() }
+    }
+
+    /// The whole database that costs the busiest node most.
+    #[must_use]
+    pub fn hottest(&self) -> Option<u32> {
+        let (busiest, _) = self.loads().into_iter().max_by_key(|(_, load)| *load)?;
+        let there =
+            |load| self.costs(load).filter(|it| it.0 == busiest).map(|it| it.1).sum::<u64>();
+        let hottest = self.databases.iter().max_by_key(|(_, load)| there(load));
+        hottest.filter(|(_, load)| load.is_whole).map(|(database, _)| *database)
+    }
+
+    /// One group for each node that leads any, this one first.
+    #[must_use]
+    pub fn groups_from(&self, home: GroupId) -> Vec<GroupId> {
+        let mut nodes = BTreeSet::new();
+        let all = [home].into_iter().chain(self.leaders.keys().copied());
+        all.filter(|group| self.leaders.get(group).is_some_and(|it| nodes.insert(*it))).collect()
+    }
+
+    /// The load of the busiest node, if these groups had such shares of a database's work.
+    #[must_use]
+    pub fn busiest_after_split(&self, database: u32, groups: &[GroupId], shares: &[f64]) -> u64 {
+        let (mut after, load) = (self.clone(), &self.databases[&database]);
+        let part = |(group, share): (&GroupId, &f64)| {
+            let (all, of) = (load.total(), |count: u64| (count as f64 * share) as u64);
+            let work = Work { snapshots: of(all.snapshots), commits: of(all.commits), wide: 0 };
+            (self.leaders[group], work)
+        };
+        let work = groups.iter().zip(shares).map(part).collect();
+        let split = DatabaseLoad { home: load.home, is_whole: false, is_routed: true, work };
+        after.databases.insert(database, split);
+        after.busiest()
+    }
+
+    /// The load of the busiest node for each commit of a database.
+    #[must_use]
+    pub fn cost_of_commit(&self, database: u32) -> f64 {
+        let commits = self.databases.get(&database).map_or(0, |load| load.total().commits);
+        self.busiest() as f64 / commits.max(1) as f64
+    }
+
+    /// Whether a split is worth its risks.
+    #[must_use]
+    pub fn gains(before: f64, after: f64) -> bool {
+        after <= before * SPLIT_LOAD_MAX
     }
 
     /// The move that evens the loads out most, if any does.
@@ -125,31 +195,36 @@ impl LoadBalance {
     /// What a database costs each node. A node may come several times.
     fn costs(&self, load: &DatabaseLoad) -> impl Iterator<Item = (NodeId, u64)> {
         let leader = self.leaders.get(&load.home).copied();
-        load.work.iter().flat_map(move |(node, work)| match leader.filter(|it| it != node) {
-            Some(leader) => [(leader, work.apart().0), (*node, work.apart().1)],
-            None => [(*node, work.at_leader()), (*node, 0)],
-        })
+        let leader = leader.filter(|_| !load.is_routed);
+        let own =
+            load.work.iter().flat_map(move |(node, work)| match leader.filter(|it| it != node) {
+                Some(leader) => [(leader, work.apart().0), (*node, work.apart().1)],
+                None => [(*node, work.at_leader()), (*node, 0)],
+            });
+        let (first, all) = (self.first, load.total());
+        let leaders = self.leaders.iter().filter(|_| load.is_routed);
+        own.chain(leaders.map(move |(group, node)| {
+            (*node, all.for_advances() + if *group == first { all.for_stamps() } else { 0 })
+        }))
     }
 }
 
 /// The same work, with all sessions at the leader of another home.
 fn moved(load: &DatabaseLoad, home: GroupId, leader: NodeId) -> DatabaseLoad {
-    let snapshots = load.work.values().map(|work| work.snapshots).sum();
-    let commits = load.work.values().map(|work| work.commits).sum();
-    DatabaseLoad { home, is_whole: true, work: [(leader, Work { snapshots, commits })].into() }
+    DatabaseLoad { home, is_whole: true, is_routed: false, work: [(leader, load.total())].into() }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const WRITES: Work = Work { snapshots: 1_000, commits: 1_000 };
-    const READS: Work = Work { snapshots: 1_000, commits: 0 };
+    const WRITES: Work = Work { snapshots: 1_000, commits: 1_000, wide: 0 };
+    const READS: Work = Work { snapshots: 1_000, commits: 0, wide: 0 };
 
     /// Node n leads group n. All databases are in the first one, with this work at three nodes.
     fn cluster(nodes: u32, databases: u32, work: Work) -> LoadBalance {
         let work = (1..=3).map(|node| (NodeId(node), work)).collect();
-        let load = DatabaseLoad { home: GroupId(1), is_whole: true, work };
+        let load = DatabaseLoad { home: GroupId(1), is_whole: true, is_routed: false, work };
         LoadBalance {
             first: GroupId(1),
             leaders: (1..=nodes).map(|node| (GroupId(node), NodeId(node.into()))).collect(),
@@ -172,6 +247,18 @@ mod tests {
     }
 
     #[test]
+    fn a_split_gains_only_if_most_commits_stay_in_one_group() {
+        let balance = cluster(3, 1, WRITES);
+        let (groups, before) = (balance.groups_from(GroupId(1)), balance.busiest() as f64);
+        assert_eq!((balance.hottest(), groups.len()), (Some(0), 3));
+        let gains = |shares: [f64; 3]| {
+            LoadBalance::gains(before, balance.busiest_after_split(0, &groups, &shares) as f64)
+        };
+        assert!(gains([0.34, 0.33, 0.33]));
+        assert!(!gains([1.67, 0.67, 0.67]));
+    }
+
+    #[test]
     fn tenants_spread_and_then_stay() {
         let before = cluster(3, 9, WRITES);
         let after = after_plan(before.clone());
@@ -190,8 +277,10 @@ mod tests {
     #[test]
     fn a_nearly_idle_database_stays_while_busy_ones_move() {
         let mut balance = cluster(3, 9, WRITES);
-        let work = [(NodeId(2), Work { snapshots: 10, commits: 0 })].into();
-        balance.databases.insert(99, DatabaseLoad { home: GroupId(1), is_whole: true, work });
+        let work = [(NodeId(2), Work { snapshots: 10, commits: 0, wide: 0 })].into();
+        balance
+            .databases
+            .insert(99, DatabaseLoad { home: GroupId(1), is_whole: true, is_routed: false, work });
         let plan = balance.plan();
         assert!(!plan.is_empty() && !plan.contains_key(&99), "{plan:?}");
     }

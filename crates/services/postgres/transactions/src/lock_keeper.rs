@@ -313,6 +313,12 @@ impl LockKeeper {
         }
     }
 
+    /// Which sessions wait for which.
+    #[must_use]
+    pub fn waits(&self) -> Vec<(u64, u64)> {
+        self.table.waits()
+    }
+
     /// Members with sessions that have locks or want some.
     #[must_use]
     pub fn members(&self) -> Vec<NodeId> {

@@ -15,11 +15,26 @@ pub enum Unready {
     Unsettled,
     /// The rows' group was out of reach when the snapshot was made. The transaction has to restart.
     Missed,
+    /// A [narrow](SnapshotScope::Group) snapshot cannot serve the read. The statement runs again in
+    /// another snapshot.
+    TooNarrow,
     /// The rows are at another member, and this thread may not wait for it. The statement runs
     /// again on one that may.
     Remote,
     /// The rows cannot be read at all, and waiting does not help: the reason.
     Failed(String),
+}
+
+/// The rows of which a snapshot has all commits that were acknowledged before it began.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SnapshotScope {
+    Cluster,
+    /// Those of a spread database and of the outbox. Its timestamp is a stamp: it is *wide*.
+    Database,
+    /// Those of a whole database.
+    Home,
+    /// Those of a spread database in this group. It is *narrow*, and reads no others.
+    Group(u32),
 }
 
 /// Committed rows at one [`Timestamp`], whatever is committed later.
@@ -37,10 +52,8 @@ pub trait RowSnapshot: Send + Sync {
         None
     }
 
-    /// Whether it has asked only one of several groups for its clock. It may then lack commits to
-    /// rows that belong to no database, such as those of the outbox.
-    fn is_of_home(&self) -> bool {
-        false
+    fn scope(&self) -> SnapshotScope {
+        SnapshotScope::Cluster
     }
 
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Unready>;
@@ -67,7 +80,8 @@ pub trait RowSnapshot: Send + Sync {
     }
 
     /// Must come before the host is asked whether a row was written after the snapshot. Without a
-    /// key, it comes before reads whose errors are ignored. It fails only with [`Unready::Remote`].
+    /// key, it comes before reads whose errors are ignored. It fails only with
+    /// [`Unready::Remote`] or [`Unready::TooNarrow`].
     fn check_thread(&self, _key: Option<&[u8]>) -> Result<(), Unready> {
         Ok(())
     }

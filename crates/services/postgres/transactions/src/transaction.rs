@@ -206,6 +206,11 @@ impl Transaction {
         self.snapshot.timestamp()
     }
 
+    #[must_use]
+    pub fn scope(&self) -> crate::SnapshotScope {
+        self.snapshot.scope()
+    }
+
     /// All members can read what this feature level allows to write.
     pub fn feature_level(&self) -> u32 {
         self.snapshot.feature_level()

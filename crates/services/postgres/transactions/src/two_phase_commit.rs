@@ -37,6 +37,9 @@ pub struct TwoPhaseCommit {
     asked: BTreeSet<GroupId>,
     /// The earliest timestamps of the parts that are prepared.
     prepared: BTreeMap<GroupId, Timestamp>,
+    /// It commits above a stamp, which it takes once all parts are prepared.
+    needs_stamp: bool,
+    stamp: Option<Timestamp>,
     verdict: Option<Verdict>,
 }
 
@@ -64,9 +67,30 @@ impl TwoPhaseCommit {
             unsent: parts.keys().copied().collect(),
             asked: BTreeSet::new(),
             prepared: BTreeMap::new(),
+            needs_stamp: false,
+            stamp: None,
             verdict: None,
             parts,
         }
+    }
+
+    /// The same for a transaction that has to follow each snapshot which began before its parts
+    /// were prepared. Such a snapshot need not look for them.
+    #[must_use]
+    pub fn with_stamp(self, needs_stamp: bool) -> TwoPhaseCommit {
+        TwoPhaseCommit { needs_stamp, ..self }
+    }
+
+    /// The timestamp above which it needs a stamp now, before [`TwoPhaseCommit::requests`].
+    #[must_use]
+    pub fn awaits_stamp(&self) -> Option<Timestamp> {
+        let is_due = self.needs_stamp && self.stamp.is_none() && self.verdict.is_none();
+        self.commits_at().filter(|_| is_due)
+    }
+
+    pub fn on_stamp(&mut self, stamp: Timestamp) {
+        assert!(self.awaits_stamp().is_some_and(|at| at < stamp), "it has asked for no such stamp");
+        self.stamp = Some(stamp);
     }
 
     /// The requests to send now. Each is answered by [`TwoPhaseCommit::on_answer`].
@@ -90,7 +114,7 @@ impl TwoPhaseCommit {
             Some(at) if self.verdict.is_none() => {
                 let (transaction, start) = (self.transaction, self.start);
                 let decide = Command::Decide { transaction, start, at: Some(at) };
-                vec![(self.decided_in, decide)]
+                vec![(self.decided_in, decide.stamped(self.stamp))]
             }
             _ => Vec::new(),
         }
@@ -99,7 +123,8 @@ impl TwoPhaseCommit {
     /// The timestamp of the whole transaction, once all parts are prepared.
     fn commits_at(&self) -> Option<Timestamp> {
         let is_prepared = self.prepared.len() == self.parts.len();
-        self.prepared.values().max().copied().filter(|_| is_prepared)
+        let earliest = self.prepared.values().max().copied().filter(|_| is_prepared);
+        self.stamp.map(|stamp| Timestamp(stamp.0 + 1)).or(earliest)
     }
 
     /// `None`: the request may have arrived or not.
@@ -170,7 +195,9 @@ impl TwoPhaseCommit {
         };
         let untold = self.asked.iter().filter(|group| Some(**group) != decided);
         let transaction = self.transaction;
-        untold.map(|group| (*group, Command::Resolve { transaction, at })).collect()
+        untold
+            .map(|group| (*group, Command::Resolve { transaction, at }.stamped(self.stamp)))
+            .collect()
     }
 
     /// This participant knows the outcome, and needs no further resolution.

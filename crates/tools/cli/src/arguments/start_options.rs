@@ -87,6 +87,10 @@ pub struct StartOptions {
     /// no release before 0.8 has served SQL in this cluster].
     #[arg(long, value_name = "BOOL")]
     pub spread_databases: Option<bool>,
+    /// Run the transactions of a sharded SQL database at the leaders of their rows, and split busy
+    /// databases by tenant [default: true if no release before 0.8 has served SQL in this cluster].
+    #[arg(long, value_name = "BOOL")]
+    pub split_databases: Option<bool>,
     /// Rebalance topics: after a join, move partitions until each node leads its share
     /// [default: true].
     #[arg(long, value_name = "BOOL")]

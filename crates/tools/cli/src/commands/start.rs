@@ -235,6 +235,7 @@ fn flags(options: StartOptions, protocols: &[Protocol]) -> Settings {
         non_voting_copies: options.non_voting_copies,
         spread_tables: options.spread_tables,
         spread_databases: options.spread_databases,
+        split_databases: options.split_databases,
         spread_partitions: options.spread_partitions,
         spread_mib: options.spread_mib,
         spread_seconds: options.spread_seconds,

@@ -6,18 +6,19 @@
 use super::feeds::FreeTopics;
 use super::ledger::SharedLedger;
 use super::local_session::{Answer, LocalSession, ended};
-use super::relay::{self, Guests, Relay, Wires};
+use super::relay::{self, Guests, Peer, Relay, Relayed, Wires};
 use super::{RETENTION, has_feeds};
 use crate::cluster::network::Slot;
 use crate::cluster::world::World;
 use crate::feature::Feature;
 use crate::mark::Mark;
+use clocks::NodeId;
 use determinism::Chance;
 use sql::{
     Checkpoint, Error, Interrupt, Interrupter, Login, LostBlock, Request, Session, SharedCatalogs,
     StatementCache, TransactionStatus,
 };
-use sql_tasks::{FeedCopier, Loss, SessionList, SessionRunner, SharedLocks};
+use sql_tasks::{FeedCopier, Gateway, Loss, Redirect, SessionList, SessionRunner, SharedLocks};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
@@ -59,8 +60,18 @@ pub(crate) struct Connection {
     member: Weak<Member>,
     database: String,
     place: Place,
+    dormant: Dormant,
     /// What its client has had the session keep.
     pub(super) habits: super::homes::Habits,
+}
+
+/// What a gateway keeps of a session that was redirected.
+#[derive(Default)]
+struct Dormant {
+    peers: BTreeMap<NodeId, Peer>,
+    here: Option<Box<LocalSession>>,
+    /// While the session runs at its client's member.
+    gateway: Option<Gateway>,
 }
 
 enum Place {
@@ -167,8 +178,8 @@ impl Member {
     pub(super) async fn connect(self: &Arc<Member>, database: &str) -> Result<Connection, Error> {
         let place = Place::Here(Box::new(self.open(database, None).await?));
         let (host, member) = (Arc::clone(&self.host), Arc::downgrade(self));
-        let (database, habits) = (database.to_owned(), Default::default());
-        let mut connection = Connection { host, member, database, place, habits };
+        let (database, (habits, dormant)) = (database.to_owned(), Default::default());
+        let mut connection = Connection { host, member, database, place, dormant, habits };
         if self.draws_routes {
             let route = ROUTES[self.host.random() as usize % ROUTES.len()];
             connection.query(&format!("set quorate.route = '{route}'")).await?;
@@ -236,54 +247,112 @@ impl Connection {
         here: Box<LocalSession>,
         text: &str,
     ) -> Option<Result<Answer, Error>> {
-        if let Some(gateway) = here.runner.gateway(&here.session)
-            && let Some(relay) = Relay::open(member, gateway, &self.database).await
+        if let Some(mut gateway) = here.runner.gateway(&here.session)
+            && let Some(peer) = Peer::open(member, &mut gateway, &self.database, false).await
         {
             member.ledger.reach(Mark::SessionMoved);
-            self.place = Place::Away(Box::new(relay));
+            self.place = Place::Away(Box::new(Relay::new(member, gateway, peer)));
+            self.dormant = Dormant::default();
             return None;
         }
-        let (here, answer) = here.query(text).await;
-        self.place = here.map_or(Place::Ended, |here| Place::Here(Box::new(here)));
-        Some(answer)
+        let (Some(mut here), answer) = here.query(text).await else { return Some(Err(ended())) };
+        let Some(redirect) = here.runner.take_redirect() else {
+            let changes = self.dormant.gateway.as_mut().zip(here.session.checkpoint_changes());
+            changes.into_iter().for_each(|(gateway, changes)| gateway.note_changes(changes));
+            self.place = Place::Here(Box::new(here));
+            return Some(answer);
+        };
+        let first = || Gateway::new(here.session.checkpoint(), None, self.host.member());
+        let gateway = self.dormant.gateway.take().unwrap_or_else(first);
+        self.dormant.here = Some(Box::new(here));
+        self.follow(member, gateway, *redirect).await.err().map(Err)
     }
 
-    /// `None`: the session has come back instead.
+    /// `None`: the session has left that member instead.
     async fn query_away(
         &mut self,
         member: &Member,
         mut relay: Box<Relay>,
         text: &str,
     ) -> Option<Result<Answer, Error>> {
-        let loss = if relay.gateway.should_leave(&*self.host) {
+        let loss = if !relay.is_redirected && relay.gateway.should_leave(&*self.host) {
             relay.leave().await;
             relay.gateway.on_loss(&[], false)
-        } else if let Some((answer, goes_on)) = relay.query(text).await {
-            self.place = if goes_on { Place::Away(relay) } else { Place::Ended };
-            return Some(answer);
         } else {
-            member.ledger.reach(Mark::SessionLost);
+            match relay.query(text).await {
+                Relayed::Answered(answer, goes_on) => {
+                    self.place = if goes_on { Place::Away(relay) } else { Place::Ended };
+                    return Some(answer);
+                }
+                Relayed::Redirected(redirect) => {
+                    self.dormant.peers.insert(relay.gateway.node(), relay.peer);
+                    return self.follow(member, relay.gateway, *redirect).await.err().map(Err);
+                }
+                Relayed::Lost => member.ledger.reach(Mark::SessionLost),
+            }
             relay.gateway.on_loss(&[Request::Query { text: text.to_owned() }], false)
         };
-        let checkpoint = relay.into_checkpoint();
+        let Relay { gateway, peer, .. } = *relay;
+        drop(peer);
+        self.dormant = Dormant::default();
         match loss {
             Loss::Ends(error) => Some(Err(error)),
-            Loss::Resends(block) => self.come_back(member, checkpoint, block).await.err().map(Err),
+            Loss::Resends(block) => self.come_back(member, gateway, block).await.err().map(Err),
             Loss::Answers(mut answers, block) => {
                 // If that fails, the next query finds the connection ended.
-                drop(self.come_back(member, checkpoint, block).await);
+                drop(self.come_back(member, gateway, block).await);
                 Some(Err(answers.remove(0).error))
             }
         }
     }
 
+    /// The session runs at its client's member if the other one does not take it.
+    async fn follow(
+        &mut self,
+        member: &Member,
+        mut gateway: Gateway,
+        Redirect { node, report }: Redirect,
+    ) -> Result<(), Error> {
+        member.ledger.reach(Mark::RequestRedirected);
+        gateway.note_redirect(report);
+        let own = self.host.member();
+        if node != own {
+            let known = self.dormant.peers.remove(&node).filter(|peer| !peer.is_closed());
+            let (peer, waking) = match known.zip(gateway.go_to(node)) {
+                Some((peer, changes)) => (Some(peer), Some(changes)),
+                None => (Peer::open(member, &mut gateway, &self.database, true).await, None),
+            };
+            if let Some(peer) = peer {
+                let relay = Relay::new(member, gateway, peer).redirected(waking);
+                self.place = Place::Away(Box::new(relay));
+                return Ok(());
+            }
+        }
+        let group = gateway.group().filter(|_| node == own);
+        let mut here = match self.dormant.here.take().zip(gateway.go_to(own)) {
+            Some((mut here, changes)) => {
+                here.session.wake(changes);
+                here
+            }
+            None => {
+                let restored = Some((gateway.checkpoint().clone(), true));
+                Box::new(member.open(&self.database, restored).await?)
+            }
+        };
+        here.runner.arrive(group, true);
+        (self.place, self.dormant.gateway) = (Place::Here(here), Some(gateway));
+        Ok(())
+    }
+
     async fn come_back(
         &mut self,
         member: &Member,
-        checkpoint: Checkpoint,
+        gateway: Gateway,
         block: Option<LostBlock>,
     ) -> Result<(), Error> {
+        let (group, checkpoint) = (gateway.group(), gateway.into_checkpoint());
         let mut here = member.open(&self.database, Some((checkpoint, false))).await?;
+        here.runner.arrive(group, false);
         block.into_iter().for_each(|block| here.session.enter_lost_block(block));
         self.place = Place::Here(Box::new(here));
         Ok(())

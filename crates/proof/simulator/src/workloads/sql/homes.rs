@@ -46,10 +46,12 @@ pub(super) struct Habits {
     /// `None` after an error.
     has_role: Option<bool>,
     has_temporary_table: bool,
+    /// The setting `app.mark`.
+    pub(super) mark: Option<u64>,
 }
 
 /// Runs a statement whose object may be there from an earlier attempt.
-async fn create(connection: &mut Connection, statement: &str) -> Result<(), Stop> {
+pub(super) async fn create(connection: &mut Connection, statement: &str) -> Result<(), Stop> {
     let repeated = [state::DUPLICATE_TABLE, state::DUPLICATE_DATABASE, state::DUPLICATE_OBJECT];
     match connection.query(statement).await {
         Err(error) if !repeated.contains(&error.code) => Err(error.into()),

@@ -8,6 +8,7 @@ use super::homes::Tenant;
 use super::periods::Periods;
 use super::probes::Probes;
 use super::sequences::SequenceLedger;
+use super::tallies::Tallies;
 use crate::cluster::witness::Violation;
 use crate::mark::{Mark, Marks};
 use replica::RequestError;
@@ -42,6 +43,7 @@ pub(super) struct Ledger {
     pub(super) probes: Probes,
     pub(super) periods: Periods,
     pub(super) tenant: Tenant,
+    pub(super) tallies: Tallies,
     marks: Marks,
     violation: Option<Violation>,
 }

@@ -162,6 +162,10 @@ impl Client for Output {
         Ok(self.stopped(thread.answer(answer)))
     }
 
+    fn accepts_redirect(&self) -> bool {
+        true
+    }
+
     fn hash_answer(&mut self, error: Option<&Error>) -> u64 {
         let mut hasher = DefaultHasher::new();
         (&self.answer, error.map(|error| &error.message)).hash(&mut hasher);

@@ -7,8 +7,9 @@
 use super::connection::{Member, lock};
 use super::local_session::{Answer, LocalSession};
 use bytes::Bytes;
+use clocks::GroupId;
 use sql::{Checkpoint, Error, TransactionStatus};
-use sql_tasks::{Gateway, PROBE_INTERVAL, Report, gateway_loss, is_lost};
+use sql_tasks::{Gateway, PROBE_INTERVAL, Redirect, Report, gateway_loss, is_lost};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
@@ -34,12 +35,30 @@ struct Wire {
 }
 
 enum Message {
-    Open { database: String, checkpoint: Bytes, relay: RelayName },
-    Query(String),
+    Open {
+        database: String,
+        checkpoint: Bytes,
+        relay: RelayName,
+        arrival: Arrival,
+    },
+    /// With the changes that wake a dormant session.
+    Query(String, Option<(Bytes, Arrival)>),
     Leave,
 }
 
+/// See [`sql_tasks::SessionRunner::arrive`].
+type Arrival = (Option<GroupId>, bool);
+
+/// How a query has ended at another member.
+pub(super) enum Relayed {
+    /// With whether the session goes on.
+    Answered(Result<Answer, Error>, bool),
+    Redirected(Box<Redirect>),
+    Lost,
+}
+
 struct Reply {
+    redirect: Option<Box<Redirect>>,
     answer: Result<Answer, Error>,
     /// `None`: the session was told to end.
     report: Option<Report>,
@@ -50,19 +69,32 @@ struct Reply {
 pub(super) struct Guests(Mutex<BTreeMap<usize, (Arc<Wire>, LocalSession)>>);
 
 /// A gateway's end of a wire.
-pub(super) struct Relay {
-    pub(super) gateway: Gateway,
-    pub(super) status: TransactionStatus,
-    host: SharedHost,
-    tables: Arc<Tables>,
+pub(super) struct Peer {
     open: OpenRelay,
     wire: Arc<Wire>,
     call: Bytes,
 }
 
-impl Relay {
+/// A session that runs at another member.
+pub(super) struct Relay {
+    pub(super) gateway: Gateway,
+    pub(super) status: TransactionStatus,
+    pub(super) peer: Peer,
+    /// Its next query was redirected, and goes to this member in any case.
+    pub(super) is_redirected: bool,
+    waking: Option<Checkpoint>,
+    host: SharedHost,
+    tables: Arc<Tables>,
+}
+
+impl Peer {
     /// `None` if the other member does not take the session.
-    pub(super) async fn open(member: &Member, gateway: Gateway, database: &str) -> Option<Relay> {
+    pub(super) async fn open(
+        member: &Member,
+        gateway: &mut Gateway,
+        database: &str,
+        is_redirected: bool,
+    ) -> Option<Peer> {
         let wire = Arc::default();
         let number = {
             let mut wires = lock(&member.wires.0);
@@ -71,24 +103,53 @@ impl Relay {
         };
         let call = [&[KIND][..], &number.to_be_bytes()].concat().into();
         let (database, checkpoint) = (database.to_owned(), gateway.checkpoint().encode());
-        let (host, status) = (Arc::clone(&member.host), TransactionStatus::Idle);
-        let (tables, open) = (Arc::clone(&member.tables), member.tables.open_relay(&*host));
-        let mut relay = Relay { gateway, status, host, tables, open, wire, call };
-        let opening = relay.send(Message::Open { database, checkpoint, relay: relay.open.name() });
+        let peer = Peer { open: member.tables.open_relay(&*member.host), wire, call };
+        let (relay, arrival) = (peer.open.name(), (gateway.group(), is_redirected));
+        let message = Message::Open { database, checkpoint, relay, arrival };
+        let opening = peer.send(&*member.host, gateway, message);
         let report = member.host.within(MOVE_TIMEOUT, opening).await??.report?;
-        relay.gateway.note_report(report, false);
-        Some(relay)
+        gateway.note_report(report, false);
+        Some(peer)
     }
 
-    /// Returns the answer, and whether the session goes on. `None`: its member is lost.
-    pub(super) async fn query(&mut self, text: &str) -> Option<(Result<Answer, Error>, bool)> {
+    pub(super) fn is_closed(&self) -> bool {
+        Arc::strong_count(&self.wire) == 1
+    }
+
+    async fn send(&self, host: &dyn Host, gateway: &Gateway, message: Message) -> Option<Reply> {
+        *lock(&self.wire.request) = Some(message);
+        host.call(gateway.node(), self.call.clone()).await?;
+        lock(&self.wire.reply).take()
+    }
+}
+
+impl Relay {
+    pub(super) fn new(member: &Member, gateway: Gateway, peer: Peer) -> Relay {
+        let (host, tables) = (Arc::clone(&member.host), Arc::clone(&member.tables));
+        let status = TransactionStatus::Idle;
+        Relay { gateway, status, peer, is_redirected: false, waking: None, host, tables }
+    }
+
+    /// `waking` has the changes for a dormant session.
+    pub(super) fn redirected(self, waking: Option<Checkpoint>) -> Relay {
+        Relay { is_redirected: true, waking, ..self }
+    }
+
+    pub(super) async fn query(&mut self, text: &str) -> Relayed {
         self.gateway.note_request();
-        let Reply { answer, report } =
-            first_of(self.send(Message::Query(text.to_owned())), self.loss()).await?;
-        let Some(report) = report else { return Some((answer, false)) };
-        self.status = report.status;
-        self.gateway.note_report(report, true);
-        Some((answer, true))
+        self.is_redirected = false;
+        let waking = self.waking.take().map(|it| (it.encode(), (self.gateway.group(), true)));
+        let sent = self.send(Message::Query(text.to_owned(), waking));
+        match first_of(sent, self.loss()).await {
+            None => Relayed::Lost,
+            Some(Reply { redirect: Some(redirect), .. }) => Relayed::Redirected(redirect),
+            Some(Reply { answer, report: None, .. }) => Relayed::Answered(answer, false),
+            Some(Reply { answer, report: Some(report), .. }) => {
+                self.status = report.status;
+                self.gateway.note_report(report, true);
+                Relayed::Answered(answer, true)
+            }
+        }
     }
 
     /// Asks for the last changes of the session, which then ends at the other member.
@@ -99,25 +160,19 @@ impl Relay {
         }
     }
 
-    pub(super) fn into_checkpoint(self) -> Checkpoint {
-        self.gateway.into_checkpoint()
-    }
-
     async fn send(&self, message: Message) -> Option<Reply> {
-        *lock(&self.wire.request) = Some(message);
-        self.host.call(self.gateway.node(), self.call.clone()).await?;
-        lock(&self.wire.reply).take()
+        self.peer.send(&*self.host, &self.gateway, message).await
     }
 
     /// Returns once the other member has closed the wire without a reply, or is given up.
     async fn loss(&self) -> Option<Reply> {
         loop {
             self.host.pause(PROBE_INTERVAL).await;
-            if Arc::strong_count(&self.wire) == 1
+            if self.peer.is_closed()
                 || is_lost(&*self.host, &self.tables, self.gateway.node(), self.gateway.group())
                     .await
             {
-                return lock(&self.wire.reply).take().filter(|reply| reply.report.is_none());
+                return lock(&self.peer.wire.reply).take().filter(|reply| reply.report.is_none());
             }
         }
     }
@@ -134,9 +189,10 @@ pub(super) async fn answer(member: Weak<Member>, call: Bytes) -> Option<Bytes> {
     let message = lock(&wire.request).take()?;
     let kept = lock(&member.guests.0).remove(&number).map(|(_, guest)| guest);
     let (mut guest, answer) = match message {
-        Message::Open { database, checkpoint, relay } => {
+        Message::Open { database, checkpoint, relay, arrival } => {
             let checkpoint = Checkpoint::decode(&checkpoint).expect("a gateway has encoded it");
             let mut guest = member.open(&database, Some((checkpoint, true))).await.ok()?;
+            guest.runner.arrive(arrival.0, arrival.1);
             member.host.leads(guest.runner.wanted_group(&guest.session)?)?;
             guest.runner.serve_relay(relay);
             let ending =
@@ -144,17 +200,26 @@ pub(super) async fn answer(member: Weak<Member>, call: Bytes) -> Option<Bytes> {
             member.host.spawn(Box::pin(ending));
             (Some(guest), Ok(Answer::default()))
         }
-        Message::Query(text) => kept?.query(&text).await,
+        Message::Query(text, waking) => {
+            let mut guest = kept?;
+            if let Some((changes, arrival)) = waking {
+                guest.session.wake(Checkpoint::decode(&changes).expect("a gateway has encoded it"));
+                guest.runner.arrive(arrival.0, arrival.1);
+            }
+            guest.query(&text).await
+        }
         Message::Leave => {
             let mut guest = kept?;
             let changes = Some(guest.session.last_checkpoint_changes());
             let report = Some(Report { changes, ..guest.runner.report(&mut guest.session) });
-            *lock(&wire.reply) = Some(Reply { answer: Ok(Answer::default()), report });
+            *lock(&wire.reply) =
+                Some(Reply { answer: Ok(Answer::default()), report, redirect: None });
             return Some(Bytes::new());
         }
     };
     let report = guest.as_mut().map(|guest| guest.runner.report(&mut guest.session));
-    *lock(&wire.reply) = Some(Reply { answer, report });
+    let redirect = guest.as_mut().and_then(|guest| guest.runner.take_redirect());
+    *lock(&wire.reply) = Some(Reply { redirect, answer, report });
     lock(&member.guests.0).extend(guest.map(|guest| (number, (wire, guest))));
     Some(Bytes::new())
 }

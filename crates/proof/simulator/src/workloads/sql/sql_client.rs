@@ -12,6 +12,7 @@ use super::migrations::{Migration, create_tables, move_rows};
 use super::periods::{audit_periods, close, post, post_slowly};
 use super::probes::probe;
 use super::sequences::{self, use_sequence};
+use super::tallies::{SPLIT, create_split, move_tenants, tally};
 use super::writes::write;
 use crate::client::{Action, Call, Client, Request, Response, Sent, Span};
 use crate::cluster::judges::Judges;
@@ -60,6 +61,8 @@ pub(super) enum Role {
     Closer,
     DatabaseMover,
     TenantVisitor,
+    TenantMover,
+    TallyClient,
 }
 
 /// One transaction.
@@ -84,6 +87,9 @@ pub(super) enum Work {
     CopyTenant,
     Visit { has_feeds: bool },
     AuditTenant,
+    CreateSplit,
+    MoveTenants,
+    Tally,
 }
 
 /// A client within its member.
@@ -129,6 +135,8 @@ impl Client for SqlClient {
             Role::DatabaseMover if self.rng.chance(TEMPLATES) => Work::CopyTenant,
             Role::DatabaseMover => Work::MoveDatabase,
             Role::TenantVisitor => Work::Visit { has_feeds: false },
+            Role::TenantMover => Work::MoveTenants,
+            Role::TallyClient => Work::Tally,
         };
         let call = SqlCall { work, rng: Seed(self.rng.bits()).stream("transaction", 0) };
         Request { group: GroupId::CONSISTENT_CORE, caller: None, action: Action::call(call) }
@@ -149,10 +157,12 @@ impl Client for SqlClient {
         self.rng.exponential(match self.role {
             Role::SequenceUser => return sequences::pause(now, &mut self.rng),
             Role::FeedWriter | Role::TenantVisitor => 60 * MILLISECOND,
+            Role::TallyClient => 30 * MILLISECOND,
             Role::FeedManager => 900 * MILLISECOND,
             Role::Writer | Role::Prober | Role::Poster | Role::SlowPoster => 150 * MILLISECOND,
             Role::Closer => 300 * MILLISECOND,
             Role::Auditor => 700 * MILLISECOND,
+            Role::TenantMover => 2_000 * MILLISECOND,
             Role::Migrator | Role::Mover | Role::DatabaseMover => 1_500 * MILLISECOND,
         })
     }
@@ -180,6 +190,8 @@ impl Call for SqlCall {
                 | Work::MoveDatabase
                 | Work::CopyTenant
                 | Work::Visit { .. }
+                | Work::MoveTenants
+                | Work::Tally
         );
         if is_new && !world.is_level_used() {
             work = Work::Write;
@@ -229,6 +241,10 @@ impl Visitor {
                 (Work::CreateTenant, MAIN)
             }
             Work::Visit { .. } | Work::AuditTenant => (work, TENANT),
+            Work::MoveTenants | Work::Tally if !self.ledger.lock().tallies.exists => {
+                (Work::CreateSplit, MAIN)
+            }
+            Work::MoveTenants | Work::Tally => (work, SPLIT),
             _ => (work, MAIN),
         };
         let mut connection = match self.member.connection_to(self.client, database).await {
@@ -243,7 +259,8 @@ impl Visitor {
 
     async fn work(&mut self, connection: &mut Connection, work: Work) -> Result<(), Stop> {
         let Visitor { member, ledger, rng, .. } = self;
-        if !matches!(work, Work::Visit { .. } | Work::AuditTenant) {
+        if !matches!(work, Work::Visit { .. } | Work::AuditTenant | Work::MoveTenants | Work::Tally)
+        {
             create_tables(connection, ledger).await?;
         }
         if matches!(work, Work::WriteItems | Work::ManageFeeds { .. } | Work::JudgeFeeds) {
@@ -274,6 +291,9 @@ impl Visitor {
             Work::CopyTenant => copy_tenant((member, connection), ledger, rng).await,
             Work::Visit { has_feeds } => visit(connection, ledger, rng, has_feeds).await,
             Work::AuditTenant => audit_tenant(connection, ledger).await,
+            Work::CreateSplit => create_split(connection, ledger).await,
+            Work::MoveTenants => move_tenants(connection, ledger, rng).await,
+            Work::Tally => tally(connection, ledger, rng).await,
         }
     }
 

@@ -132,7 +132,6 @@ async fn commit_staged(
             Err(Blocker::Reservation(reservation)) => WaitReason::Reserved(reservation),
             Err(Blocker::Stage(stage)) => WaitReason::Staged(stage),
             Err(Blocker::LostStage) => continue,
-            Err(Blocker::HomeChanged) => unreachable!("it watches no home"),
         };
         if let Err(why) = tables.settle(&**host, wait_reason).await {
             return Ending::Refused(Refused::Because(why));

@@ -56,7 +56,9 @@ impl From<Unready> for Stop {
         match unready {
             Unready::TooOld | Unready::Missed => Stop::TooOld,
             Unready::Unsettled => Stop::Unsettled,
-            Unready::Remote => unreachable!("these clients may wait"),
+            Unready::Remote | Unready::TooNarrow => {
+                unreachable!("these clients may wait, and read all groups")
+            }
             Unready::Failed(reason) => {
                 Stop::Violation(Violation { invariant: "rows can be read", detail: reason })
             }

@@ -38,6 +38,7 @@ impl Connection {
         session: Box<Session>,
         request: Request,
     ) -> Result<(Box<Session>, bool), Ended> {
+        self.reader.end_request();
         self.note_trace_parent(&request);
         let now = now_micros();
         let Some(text) = session.text_of(&request) else {
@@ -50,7 +51,7 @@ impl Connection {
         let (mut session, failure) =
             trace.follow(pin!(self.answer_request(runner, session, request, now))).await?;
         // A Parse that fails is no call of the statement.
-        if !is_batch || session.has_run_statement() {
+        if (!is_batch || session.has_run_statement()) && !runner.is_redirected() {
             self.end_statement(begun, trace, &mut session, failure);
         }
         Ok((session, failure.is_none()))
@@ -126,6 +127,10 @@ impl Client for Connection {
         ends_at: Option<Monotonic>,
     ) -> Result<Apart, Ended> {
         self.resume_apart(answer, length, ends_at).await
+    }
+
+    fn accepts_redirect(&self) -> bool {
+        self.reader.can_put_back() && self.may_move()
     }
 
     fn yield_place(&mut self) -> bool {

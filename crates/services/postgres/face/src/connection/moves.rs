@@ -1,12 +1,13 @@
 //! Moves: a session leaves the node of its client for the leader of its database, and comes back.
 //!
 //! The session ends at one node and is restored at the other, which serves it as a *guest*. A
-//! session always returns to its gateway before it goes to a third node, and runs there while no
-//! other node takes it. Not here: passing its bytes on (`relay`).
+//! session returns to its gateway before it goes to a third node, and runs there while no other
+//! node takes it. Not here: passing its bytes on (`relay`), and the shorter way of `redirects`.
 
+use super::peer::Peer;
 use super::rare_event::RareEvent;
 use super::relay::{Relay, Stop, Unanswered};
-use super::{Connection, Ended, now_micros};
+use super::{Connection, Ended, Next, now_micros};
 use crate::limits::{
     MESSAGE_BYTES_MAX, MOVE_PAUSE, MOVE_PAUSE_MAX, MOVE_TIMEOUT, NEW_ACCOUNTS_WAIT,
 };
@@ -15,7 +16,7 @@ use crate::wire::relayed::{self, HEAD, Opening, Progress, message_length, revisi
 use bytes::{Buf, BytesMut};
 use clocks::GroupId;
 use clocks::NodeId;
-use node::MemberStream;
+use node::{ConnectionLimit, MemberStream};
 use sql::{Activity, Checkpoint, LostBlock, Session, TransactionStatus};
 use sql_tasks::gateway_loss;
 use sql_tasks::{Answered, Gateway, Loss, LostAnswer, Report, SessionRunner};
@@ -33,6 +34,10 @@ pub(super) struct Guest {
     pub(super) has_tls: bool,
     /// As its gateway was told last.
     is_pinned: bool,
+    /// The number of its relay at the gateway.
+    pub(super) relay: u64,
+    /// What it counts against.
+    pub(super) limit: ConnectionLimit,
 }
 
 /// When a session that could not move tries again, and the pause before that.
@@ -40,8 +45,9 @@ pub(super) struct MovePause(Instant, Duration);
 
 /// A session that has come back.
 pub(super) struct Returned {
-    pub(super) runner: SessionRunner,
+    /// It ends before its runner.
     pub(super) session: Box<Session>,
+    pub(super) runner: SessionRunner,
     /// Its client has got an error, and has yet to send a Sync.
     pub(super) skips_to_sync: bool,
 }
@@ -54,12 +60,30 @@ impl Connection {
         runner: &SessionRunner,
         session: &mut Session,
     ) -> Option<Box<Relay>> {
-        let may_move = self.guest.is_none()
-            && runner.wanted_group(session).is_some()
-            && self.move_pause.as_ref().is_none_or(|MovePause(until, _)| Instant::now() >= *until);
-        let gateway = may_move.then(|| runner.gateway(session))??;
-        let opened =
-            Box::pin(timeout(MOVE_TIMEOUT, self.open_elsewhere(gateway))).await.ok().flatten();
+        let may_move =
+            self.guest.is_none() && runner.wanted_group(session).is_some() && self.may_move();
+        let mut gateway = may_move.then(|| runner.gateway(session))??;
+        let peer = Box::pin(self.open_elsewhere(&mut gateway, false)).await?;
+        self.dormant = None;
+        Some(Box::new(self.new_relay(gateway, peer)))
+    }
+
+    /// False for a while after another node has not taken the session.
+    pub(super) fn may_move(&self) -> bool {
+        self.move_pause.as_ref().is_none_or(|MovePause(until, _)| Instant::now() >= *until)
+    }
+
+    pub(super) fn new_relay(&self, gateway: Gateway, peer: Peer) -> Relay {
+        Relay::new(gateway, peer, Arc::clone(&self.host), Arc::clone(&self.shared.tables))
+    }
+
+    pub(super) async fn open_elsewhere(
+        &mut self,
+        gateway: &mut Gateway,
+        is_redirected: bool,
+    ) -> Option<Peer> {
+        let opening = timeout(MOVE_TIMEOUT, self.send_opening(gateway, is_redirected));
+        let opened = Box::pin(opening).await.ok().flatten();
         let pause = self
             .move_pause
             .take()
@@ -68,7 +92,7 @@ impl Connection {
         opened
     }
 
-    async fn open_elsewhere(&mut self, gateway: Gateway) -> Option<Box<Relay>> {
+    async fn send_opening(&mut self, gateway: &mut Gateway, is_redirected: bool) -> Option<Peer> {
         let (mut activity, mut message) = (None, BytesMut::new());
         self.registration.show(|shown| activity.clone_from(shown));
         let open = self.shared.tables.open_relay(&*self.host);
@@ -78,6 +102,8 @@ impl Connection {
             secret: self.registration.secret,
             revision: revision_of(self.caller.as_ref()),
             connects_by_privilege: self.connects_by_privilege,
+            group: gateway.group(),
+            is_redirected,
             checkpoint: gateway.checkpoint().clone(),
         };
         opening.encode(&mut message);
@@ -88,13 +114,14 @@ impl Connection {
         let MemberStream { mut stream, received, .. } = opened.ok()?;
         stream.write_all(&message).await.ok()?;
         stream.flush().await.ok()?;
-        let shared = (Arc::clone(&self.host), Arc::clone(&self.shared.tables));
-        let mut relay = Box::new(Relay::new((gateway, open), shared, stream, received));
-        relay.next_report().await.then_some(relay)
+        let mut peer = Peer { stream, answers: received, open };
+        let Progress::Report { report, .. } = peer.next_progress().await? else { return None };
+        gateway.note_report(*report, false);
+        Some(peer)
     }
 
-    /// Relays a session until it comes back. `None`: its client has left.
-    pub(super) async fn relay(&mut self, mut relay: Box<Relay>) -> Result<Option<Returned>, Ended> {
+    /// Relays a session until it leaves the other node.
+    pub(super) async fn relay(&mut self, mut relay: Box<Relay>) -> Result<Next, Ended> {
         self.registration.relay();
         let (unread, termination) =
             (self.reader.replace_unread(BytesMut::new()), self.registration.termination.clone());
@@ -106,32 +133,50 @@ impl Connection {
         };
         match stop {
             None if relay.is_between_messages() => return Err(self.terminate().await),
-            None | Some(Stop::ClientLeft) => return Ok(None),
-            Some(Stop::Ended) => return self.flush().await.map(|()| None),
+            None | Some(Stop::ClientLeft) => return Ok(Next::Left),
+            Some(Stop::Ended) => return self.flush().await.map(|()| Next::Left),
+            Some(Stop::Redirect(redirect)) => return self.redirect_relayed(relay, redirect).await,
             Some(Stop::Leaves) => {
-                // The other node takes the end of the stream as the sign to send its last report.
-                let last_report =
-                    async { relay.peer().shutdown().await.is_ok() && relay.next_report().await };
-                drop(timeout(MOVE_TIMEOUT / 2, last_report).await);
+                drop(timeout(MOVE_TIMEOUT / 2, relay.ask_for_last_report()).await)
             }
-            Some(Stop::Lost) if relay.open.is_ended() => {
+            Some(Stop::Lost) if relay.peer.open.is_ended() => {
                 return Err(self.end_relayed(&mut relay, &Gateway::ending()).await);
             }
             Some(Stop::Lost) => {}
         }
         let (block, skips_to_sync) = self.take_back(&mut relay).await?;
-        if let (Some(Caller::User { name, .. }), Some(revision)) =
-            (self.caller.clone(), relay.revision)
+        self.adopt_revision(relay.revision);
+        self.dormant = None;
+        let (gateway, _) = relay.into_parts();
+        let group = gateway.group();
+        let mut here = self.come_back(gateway.into_checkpoint(), false).await?;
+        here.runner.arrive(group, false);
+        block.into_iter().for_each(|block| here.session.enter_lost_block(block));
+        self.show_rest(here.session.transaction_status());
+        self.flush().await?;
+        Ok(Next::Here(Box::new(Returned { skips_to_sync, ..here })))
+    }
+
+    /// The session may have set its own password at another node.
+    pub(super) fn adopt_revision(&mut self, revision: Option<u64>) {
+        if let (Some(Caller::User { name, revision: known }), Some(revision)) =
+            (&self.caller, revision)
+            && *known != revision
         {
-            self.set_caller(Some(Caller::User { name, revision }));
+            self.set_caller(Some(Caller::User { name: name.clone(), revision }));
         }
+    }
+
+    /// `reports` says that its gateway goes on keeping a checkpoint.
+    pub(super) async fn come_back(
+        &mut self,
+        checkpoint: Checkpoint,
+        reports: bool,
+    ) -> Result<Returned, Ended> {
         self.registration.resume(u64::from_be_bytes(node::random_bytes()?));
         let mut runner = self.new_runner();
-        let mut session = self.restore(&mut runner, relay.into_checkpoint()).await?;
-        block.into_iter().for_each(|block| session.enter_lost_block(block));
-        self.show_rest(session.transaction_status());
-        self.flush().await?;
-        Ok(Some(Returned { runner, session, skips_to_sync }))
+        let session = Box::pin(self.restore(&mut runner, checkpoint, reports)).await?;
+        Ok(Returned { runner, session, skips_to_sync: false })
     }
 
     /// Answers the requests that the other node has left, or has them read again. Returns the block
@@ -159,7 +204,7 @@ impl Connection {
         Ok(after)
     }
 
-    async fn end_relayed(&mut self, relay: &mut Relay, error: &sql::Error) -> Ended {
+    pub(super) async fn end_relayed(&mut self, relay: &mut Relay, error: &sql::Error) -> Ended {
         match relay.is_between_messages() {
             true => self.dismiss(error.code, &error.message).await,
             false => Ended(error.message.clone()),
@@ -171,9 +216,10 @@ impl Connection {
         &mut self,
         runner: &mut SessionRunner,
         checkpoint: Checkpoint,
+        reports: bool,
     ) -> Result<Box<Session>, Ended> {
         let mut session = self.new_session(runner, &[]).await?;
-        session.restore(checkpoint, self.guest.is_some());
+        session.restore(checkpoint, reports);
         let Answered { session, result } = runner.resume(self, session, now_micros()).await?;
         match result {
             Ok(()) => Ok(session),
@@ -189,13 +235,14 @@ impl Connection {
         &mut self,
         gateway: NodeId,
         received: BytesMut,
+        limit: ConnectionLimit,
     ) -> Result<(), Ended> {
         let opening = timeout(MOVE_TIMEOUT, self.read_opening(received)).await;
         let opening = opening.map_err(|_| Ended("its gateway said nothing".to_owned()))??;
-        let Opening { activity, secret, relay, revision, connects_by_privilege, checkpoint } =
-            opening;
+        let Opening { activity, secret, relay, revision, connects_by_privilege, .. } = opening;
         let has_tls = matches!(activity.encryption, sql::Encryption::Tls(_));
-        self.guest = Some(Guest { client: activity.client, has_tls, is_pinned: false });
+        self.guest =
+            Some(Guest { client: activity.client, has_tls, is_pinned: false, relay, limit });
         self.registration.adopt(activity.process_id, secret);
         (self.user, self.database) = (activity.user.clone(), activity.database.clone());
         self.connects_by_privilege = connects_by_privilege;
@@ -210,9 +257,10 @@ impl Connection {
         let number = self.registration.number;
         self.registration.show(|shown| *shown = Some(Activity { number, ..activity }));
         let mut runner = self.new_runner();
-        let mut session = self.restore(&mut runner, checkpoint).await?;
+        let mut session = self.restore(&mut runner, opening.checkpoint, true).await?;
+        runner.arrive(opening.group, opening.is_redirected);
         if runner.wanted_group(&session).is_none_or(|group| self.host.leads(group).is_none()) {
-            return Err(Ended("this node does not lead its database".to_owned()));
+            return Err(Ended("this node does not lead its rows".to_owned()));
         }
         let relay = RelayName { gateway, number: relay };
         runner.serve_relay(relay);
@@ -229,12 +277,12 @@ impl Connection {
             RareEvent::new(async move { gateway_loss(&*host, &tables, relay.gateway).await });
         let interrupter = here.session.interrupter();
         let served = tokio::select! {
-        biased;
-        served = self.serve_session(here) => served,
-        () = loss => {
-        interrupter.interrupt(sql::Interrupt::Terminated);
-        return Err(Ended("its gateway does not answer".to_owned()));
-        }
+            biased;
+            served = self.serve_session(here) => served,
+            () = loss => {
+                interrupter.interrupt(sql::Interrupt::Terminated);
+                return Err(Ended("its gateway does not answer".to_owned()));
+            }
         };
         // A client that takes no answers keeps the gateway from hearing of the end in time.
         if served.is_err() && !self.out.is_empty() && !self.node.is_stopping() {
@@ -276,7 +324,10 @@ impl Connection {
     pub(super) fn put_ready(&mut self, runner: &SessionRunner, session: &mut Session) {
         match self.guest {
             Some(_) => self.put_progress(runner.report(session), Some(true)),
-            None => backend::put_ready(&mut self.out, session.transaction_status()),
+            None => {
+                self.dormant.iter_mut().for_each(|dormant| dormant.note_changes(session));
+                backend::put_ready(&mut self.out, session.transaction_status());
+            }
         }
     }
 

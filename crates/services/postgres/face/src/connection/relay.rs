@@ -4,6 +4,7 @@
 //! Each direction has a bounded buffer, so a slow reader slows its sender down. Not here: what
 //! becomes of the session then (`sql_tasks::Gateway`), and how it leaves and comes back (`moves`).
 
+use super::peer::Peer;
 use super::rare_event::RareEvent;
 use crate::limits::{KEPT_BYTES, MESSAGE_BYTES_MAX, READ_BYTES, RELAY_BYTES, UNANSWERED_BYTES_MAX};
 use crate::wire::backend;
@@ -12,15 +13,15 @@ use crate::wire::relayed::{self, HEAD, Progress, message_length};
 use bytes::{Buf, BytesMut};
 use node::SecureStream;
 use sql::Request;
-use sql_tasks::{Gateway, PROBE_INTERVAL, is_lost};
+use sql_tasks::{Gateway, PROBE_INTERVAL, Redirect, is_lost};
 use std::future::poll_fn;
 use std::io;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll};
-use table_tasks::{OpenRelay, Tables};
+use table_tasks::Tables;
 use tasks::SharedHost;
-use tokio::io::{AsyncReadExt, AsyncWrite};
+use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 const ERROR_RESPONSE: u8 = b'E';
 const COPY_IN_RESPONSE: u8 = b'G';
@@ -29,10 +30,9 @@ const ASYNCHRONOUS: [u8; 3] = *b"NSA";
 
 pub(super) struct Relay {
     pub(super) gateway: Gateway,
-    pub(super) open: OpenRelay,
     host: SharedHost,
     tables: Arc<Tables>,
-    peer: SecureStream,
+    pub(super) peer: Peer,
     /// What the client has sent, from the first request without an answer on if `is_kept`.
     requests: BytesMut,
     /// How many of these bytes the other node was sent, and how many came before them.
@@ -40,7 +40,10 @@ pub(super) struct Relay {
     forgotten: u64,
     /// The count of the client's bytes up to the last answered request.
     answered: u64,
-    answers: BytesMut,
+    /// So many bytes before the client's are the gateway's own, and not sent yet.
+    preface: usize,
+    /// Its first request was redirected, and so goes to this node in any case.
+    is_redirected: bool,
     /// What is missing of a message that the client has begun to get.
     rest_of_message: usize,
     pub(super) output: Output,
@@ -66,13 +69,14 @@ enum Watch {
 }
 
 /// Why a relay has stopped.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stop {
     ClientLeft,
     /// The other node has ended the session, and said why.
     Ended,
     /// The session belongs elsewhere, and its next request has arrived.
     Leaves,
+    /// See [`Progress::Redirect`].
+    Redirect((Box<Redirect>, u64, bool)),
     Lost,
 }
 
@@ -85,16 +89,14 @@ pub(super) struct Unanswered {
 }
 
 impl Relay {
-    /// `answers` is what was read from the other node already.
     pub(super) fn new(
-        (gateway, open): (Gateway, OpenRelay),
-        (host, tables): (SharedHost, Arc<Tables>),
-        peer: SecureStream,
-        answers: BytesMut,
+        gateway: Gateway,
+        peer: Peer,
+        host: SharedHost,
+        tables: Arc<Tables>,
     ) -> Relay {
         Relay {
             gateway,
-            open,
             host,
             tables,
             peer,
@@ -102,12 +104,18 @@ impl Relay {
             sent: 0,
             forgotten: 0,
             answered: 0,
-            answers,
+            preface: 0,
+            is_redirected: false,
             rest_of_message: 0,
             output: Output::default(),
             revision: None,
             watch: Watch::Off,
         }
+    }
+
+    /// For a request that another node has withdrawn. The preface goes before it.
+    pub(super) fn redirected(self, preface: BytesMut) -> Relay {
+        Relay { preface: preface.len(), requests: preface, is_redirected: true, ..self }
     }
 
     /// Relays until there is a reason to stop. `unread` is what the client has sent already.
@@ -117,8 +125,8 @@ impl Relay {
         client: &mut SecureStream,
         out: &mut BytesMut,
     ) -> Stop {
-        self.requests = unread;
-        poll_fn(|context| {
+        self.requests.unsplit(unread);
+        let stop = poll_fn(|context| {
             loop {
                 match self.step(context, client, out) {
                     Ok(true) => {}
@@ -126,36 +134,44 @@ impl Relay {
                     Err(stop) => return Poll::Ready(stop),
                 }
             }
-        })
-        .await
+        });
+        let stop = stop.await;
+        self.requests.advance(std::mem::take(&mut self.preface));
+        stop
     }
 
-    /// Waits for the other node's next report, and drops all else. False if none comes.
-    pub(super) async fn next_report(&mut self) -> bool {
-        loop {
-            if let Some(length) =
-                message_length(&self.answers).filter(|it| *it <= self.answers.len())
-            {
-                match self.answers[0] {
-                    relayed::KIND => {
-                        return self.take_progress(length, &mut BytesMut::new()).is_ok();
-                    }
-                    _ => self.answers.advance(length),
-                }
-            } else if self.answers.len() > MESSAGE_BYTES_MAX
-                || !matches!(self.peer.read_buf(&mut self.answers).await, Ok(1..))
-            {
-                return false;
-            }
+    /// Ends the stream, which the other node takes as the sign to send its last report.
+    pub(super) async fn ask_for_last_report(&mut self) {
+        if self.peer.stream.shutdown().await.is_ok()
+            && let Some(Progress::Report { report, revision, .. }) = self.peer.next_progress().await
+        {
+            self.gateway.note_report(*report, false);
+            self.revision = revision;
         }
     }
 
-    pub(super) fn into_checkpoint(self) -> sql::Checkpoint {
-        self.gateway.into_checkpoint()
+    pub(super) fn into_parts(self) -> (Gateway, Peer) {
+        (self.gateway, self.peer)
     }
 
-    pub(super) fn peer(&mut self) -> &mut SecureStream {
-        &mut self.peer
+    /// The client's bytes behind the first so many, if they are kept. Also returns whether the
+    /// other node has got only whole messages.
+    pub(super) fn take_from(&mut self, taken: u64) -> Option<(BytesMut, bool)> {
+        let start = usize::try_from(taken.checked_sub(self.forgotten)?).ok()?;
+        (start <= self.sent).then(|| self.forget(start))?;
+        let mut end = 0;
+        while let Some(length) = self.requests.get(end..self.sent).and_then(message_length) {
+            end += length;
+        }
+        Some((std::mem::take(&mut self.requests), end == self.sent))
+    }
+
+    /// The same bytes from the other node, whose session then ends.
+    pub(super) async fn fetch_from(&mut self, taken: u64) -> Option<BytesMut> {
+        self.peer.stream.shutdown().await.ok()?;
+        let Progress::Unread(unread) = self.peer.next_progress().await? else { return None };
+        let is_all = taken.checked_add(unread.len() as u64)? == self.forgotten + self.sent as u64;
+        is_all.then(|| [&unread[..], &self.requests[self.sent..]].concat()[..].into())
     }
 
     /// Whether the client has only whole messages, so that others can follow.
@@ -202,20 +218,24 @@ impl Relay {
         // A node that has closed its side may have left answers, so only a read tells of its loss.
         if self.sent < self.requests.len() {
             let is_answered = self.forgotten + self.sent as u64 == self.answered;
-            if is_answered && self.gateway.should_leave(&*self.host) {
+            let may_leave = is_answered && (self.answered > 0 || !self.is_redirected);
+            if may_leave && self.gateway.should_leave(&*self.host) {
                 return Err(Stop::Leaves);
             }
             self.gateway.note_request();
         }
         let unsent = &self.requests[self.sent..];
-        let written = poll_write(context, &mut self.peer, unsent).unwrap_or(0);
-        self.sent += written;
+        let written = poll_write(context, &mut self.peer.stream, unsent).unwrap_or(0);
+        let own = self.preface.min(written);
+        self.requests.advance(own);
+        (self.preface, self.sent) = (self.preface - own, self.sent + written - own);
         if self.sent > UNANSWERED_BYTES_MAX {
             self.forget(self.sent);
         }
         let mut has_heard = false;
         if out.len() < RELAY_BYTES {
-            has_heard = poll_read(context, &mut self.peer, &mut self.answers).ok_or(Stop::Lost)?;
+            let Peer { stream, answers, .. } = &mut self.peer;
+            has_heard = poll_read(context, stream, answers).ok_or(Stop::Lost)?;
             self.pass_on_answers(out)?;
         }
         let taken = poll_write(context, client, out).map_err(|_| Stop::ClientLeft)?;
@@ -226,15 +246,15 @@ impl Relay {
 
     fn pass_on_answers(&mut self, out: &mut BytesMut) -> Result<(), Stop> {
         loop {
-            let part = self.rest_of_message.min(self.answers.len());
-            out.extend_from_slice(&self.answers[..part]);
-            self.answers.advance(part);
+            let part = self.rest_of_message.min(self.peer.answers.len());
+            out.extend_from_slice(&self.peer.answers[..part]);
+            self.peer.answers.advance(part);
             self.rest_of_message -= part;
-            let Some(length) = message_length(&self.answers) else { return Ok(()) };
-            let kind = self.answers[0];
+            let Some(length) = message_length(&self.peer.answers) else { return Ok(()) };
+            let kind = self.peer.answers[0];
             // A short message goes on only whole, so that an error can follow it after a loss.
             let waits =
-                length > self.answers.len() && (kind == relayed::KIND || length <= READ_BYTES);
+                length > self.peer.answers.len() && (kind == relayed::KIND || length <= READ_BYTES);
             match kind {
                 _ if waits && length > MESSAGE_BYTES_MAX => return Err(Stop::Lost),
                 _ if waits => return Ok(()),
@@ -250,11 +270,17 @@ impl Relay {
     }
 
     fn take_progress(&mut self, length: usize, out: &mut BytesMut) -> Result<(), Stop> {
-        let body = self.answers.split_to(length).freeze().slice(HEAD..);
-        let Progress::Report { report, taken, is_ready, revision } =
-            Progress::decode(body).map_err(|_| Stop::Lost)?
-        else {
-            return Err(Stop::Ended);
+        let body = self.peer.answers.split_to(length).freeze().slice(HEAD..);
+        let (report, taken, is_ready, revision) = match Progress::decode(body) {
+            Ok(Progress::Report { report, taken, is_ready, revision }) => {
+                (report, taken, is_ready, revision)
+            }
+            Ok(Progress::Redirect { redirect, taken, stays, revision }) => {
+                self.revision = revision;
+                return Err(Stop::Redirect((redirect, taken, stays)));
+            }
+            Ok(Progress::Ended) => return Err(Stop::Ended),
+            Ok(Progress::Unread(_)) | Err(_) => return Err(Stop::Lost),
         };
         if let Some(taken) = taken.filter(|taken| *taken <= self.forgotten + self.sent as u64) {
             if is_ready {

@@ -9,7 +9,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use sql_rows::{Commit, PackedRows, RowCount, Span, Timestamp, Write};
-use sql_transactions::{Direction, Row, RowSnapshot, SequenceRow, SequenceState, Unready};
+use sql_transactions::{
+    Direction, Row, RowSnapshot, SequenceRow, SequenceState, SnapshotScope, Unready,
+};
 
 use crate::catalog::{Catalog, OnCommit, Relation, Sequence, next_temporary_root, storage_prefix};
 
@@ -91,8 +93,8 @@ impl TemporaryRows {
 
     /// The snapshot with the rows of this session.
     pub(crate) fn seen_with(&self, shared: Arc<dyn RowSnapshot>) -> Arc<dyn RowSnapshot> {
-        // A snapshot of a home would look for these keys in the first group.
-        match self.rows.is_empty() && !shared.is_of_home() {
+        // A snapshot of fewer groups would look for these keys in the first one.
+        match self.rows.is_empty() && shared.scope() == SnapshotScope::Cluster {
             true => shared,
             false => Arc::new(SessionSnapshot { shared, rows: self.rows.clone() }),
         }
@@ -206,8 +208,8 @@ impl RowSnapshot for SessionSnapshot {
         self.shared.feature_level()
     }
 
-    fn is_of_home(&self) -> bool {
-        self.shared.is_of_home()
+    fn scope(&self) -> SnapshotScope {
+        self.shared.scope()
     }
 
     fn shared_since(&self) -> Option<Timestamp> {

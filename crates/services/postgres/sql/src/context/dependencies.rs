@@ -16,7 +16,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use sql_rows::{Read, Span};
-use sql_transactions::{ReadMark, RowSnapshot, Transaction};
+use sql_transactions::{ReadMark, RowSnapshot, SnapshotScope, Transaction};
 
 use self::duplicates::NewKeys;
 use self::recheck::{KeptCommit, Recheck};
@@ -167,6 +167,11 @@ impl Context {
 
     /// Rows that refer to a row which was just locked would be written within `span`.
     pub(crate) fn note_references(&mut self, children: Children, span: Span) -> Result<()> {
+        if let SnapshotScope::Group(own) = self.transaction()?.scope()
+            && self.transaction()?.places(&span)?.iter().any(|(_, group)| *group != own)
+        {
+            self.require_wide()?;
+        }
         let has_room = self.transaction.dependencies.references.len() < LOCKED_ROWS;
         let transaction = self.transaction()?;
         let since = transaction.timestamp();

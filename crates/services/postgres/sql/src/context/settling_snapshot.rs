@@ -6,7 +6,7 @@ use std::sync::{Arc, PoisonError};
 
 use bytes::Bytes;
 use sql_rows::{PackedRows, RowCount, Span, Timestamp};
-use sql_transactions::{Direction, Row, RowSnapshot, Unready};
+use sql_transactions::{Direction, Row, RowSnapshot, SnapshotScope, Unready};
 use sql_types::work::Interrupter;
 
 use super::waits::SharedThread;
@@ -56,8 +56,8 @@ impl RowSnapshot for SettlingSnapshot {
         self.rows.feature_level()
     }
 
-    fn is_of_home(&self) -> bool {
-        self.rows.is_of_home()
+    fn scope(&self) -> SnapshotScope {
+        self.rows.scope()
     }
 
     fn shared_since(&self) -> Option<Timestamp> {

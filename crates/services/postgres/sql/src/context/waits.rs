@@ -18,10 +18,12 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
 use sql_rows::Timestamp;
+use sql_transactions::SnapshotScope;
 use sql_types::work::Work;
 
 use super::Context;
 use super::autonomous::AutonomousTransaction;
+use super::narrow::Narrowing;
 use crate::outcome::{Fail, Pause, Result};
 use crate::settings::{Settings, Timeout};
 use crate::step::{Answer, Need, Notice, StatementThread, Wait, WaitTerms};
@@ -33,6 +35,7 @@ pub(super) type SharedThread = Arc<Mutex<Option<Arc<dyn StatementThread>>>>;
 pub(crate) struct Waits {
     /// The open transaction reads rows that do not belong to its database.
     pub(crate) needs_all_groups: bool,
+    pub(super) narrow: Narrowing,
     /// `None` on a front end.
     thread: Option<Arc<dyn StatementThread>>,
     pub(super) shared_thread: SharedThread,
@@ -98,6 +101,7 @@ impl Waits {
     pub(super) fn begin_statement(&mut self) {
         self.end_run();
         self.end_lock_wait();
+        self.narrow = Narrowing::default();
     }
 
     /// The session's own work after a run unwinds, as a plain statement does.
@@ -150,6 +154,7 @@ impl Waiter<'_> {
             has_sql_privileges: self.has_sql_privileges,
             oldest_snapshot,
             needs_all_groups: self.waits.needs_all_groups,
+            accepts_narrow: self.waits.narrow.accepts(),
         }
     }
 
@@ -196,6 +201,7 @@ impl Context {
     /// statement waits in place.
     pub(crate) fn begin_effects(&mut self) -> Result<()> {
         if !self.waits.run.has_effects {
+            self.require_wide()?;
             self.locker().settle_plain_run()?;
             self.waits.run.has_effects = true;
         }
@@ -229,18 +235,25 @@ impl Context {
     /// the database's home may lack. A statement that cannot restart reads on in that snapshot,
     /// which is consistent, but may be some seconds old for those rows.
     pub(crate) fn read_all_groups(&mut self) -> Result<()> {
-        let is_of_home =
-            self.transaction.rows.as_ref().is_some_and(|it| it.snapshot().is_of_home());
+        let lacks_groups = self.snapshot_scope().is_some_and(|it| it != SnapshotScope::Cluster);
         let has_asked = std::mem::replace(&mut self.waits.needs_all_groups, true);
         let may_restart = self.transaction.may_renew_snapshot() && !self.waits.has_effects();
-        if is_of_home && may_restart && !has_asked {
+        if lacks_groups && may_restart && !has_asked {
             self.transaction.forget_snapshot();
             return Err(Need::Snapshot.into());
         }
         Ok(())
     }
 
-    /// The same for a statement that would otherwise restart again and again.
+    /// The same before a look at where the rows of a spread database are.
+    pub(crate) fn read_current_routes(&mut self) -> Result<()> {
+        match self.transaction()?.scope() {
+            SnapshotScope::Database | SnapshotScope::Group(_) => self.read_all_groups(),
+            SnapshotScope::Cluster | SnapshotScope::Home => Ok(()),
+        }
+    }
+
+    /// As [`Self::wait`], for a statement that would otherwise restart again and again.
     pub(crate) fn wait_in_place(&mut self, pause: Pause) -> Result<()> {
         if self.waits.thread.is_none() {
             return Err(Need::WaitingThread.into());

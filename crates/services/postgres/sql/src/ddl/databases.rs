@@ -19,10 +19,20 @@ use sql_transactions::Home;
 
 pub(super) fn run(context: &mut Context, change: &DatabaseChange) -> Result<()> {
     context.refuse_if_read_only(change.tag())?;
-    if let DatabaseChange::Move { name, to } = change {
-        let oid = require_owner(context, name)?;
-        return super::shards::move_database(context, oid, *to);
+    match change {
+        DatabaseChange::Move { name, to } => {
+            let oid = require_owner(context, name)?;
+            super::shards::move_database(context, oid, *to)
+        }
+        DatabaseChange::MoveTenants { name, column, ranges } => {
+            let oid = require_owner(context, name)?;
+            super::shards::move_tenants(context, oid, column, ranges)
+        }
+        _ => change_list(context, change),
     }
+}
+
+fn change_list(context: &mut Context, change: &DatabaseChange) -> Result<()> {
     context.read_all_groups()?;
     context.transaction.changes_databases = true;
     if let DatabaseChange::Create { name, options } = change
@@ -48,7 +58,9 @@ pub(super) fn run(context: &mut Context, change: &DatabaseChange) -> Result<()> 
             let oid = require_owner(context, name)?;
             set_options(context, oid, options)?;
         }
-        DatabaseChange::Move { .. } => unreachable!("it changes no row of its own"),
+        DatabaseChange::Move { .. } | DatabaseChange::MoveTenants { .. } => {
+            unreachable!("it changes no row of its own")
+        }
         DatabaseChange::Rename { name, to } => {
             let oid = find(context, name)?;
             require_creator(context, "rename")?;
@@ -223,6 +235,7 @@ fn clear(context: &mut Context, database: u32) -> Result<()> {
     let (transaction, home) = (context.transaction()?, Home::key(database));
     if transaction.feature_level() >= HOMES_LEVEL {
         transaction.delete(home);
+        transaction.delete(sql_transactions::LockRanges::key(database));
     }
     catalog::clear(context.transaction()?, &catalog)
 }

@@ -76,6 +76,17 @@ impl Restartable {
         Ok(std::mem::take(&mut self.kept))
     }
 
+    /// Reads ahead by so many rows. Returns whether that was all, up to its end or an error.
+    pub(crate) fn read_whole(&mut self, rows: usize, context: &mut Context) -> Result<bool> {
+        unless_refused(self.fill(rows + 1, context))?;
+        Ok(self.has_ended || self.error.is_some())
+    }
+
+    /// Whether nobody can tell if it reads more rows than its client takes.
+    pub(crate) fn may_read_ahead(&self) -> bool {
+        is_covered(&self.root)
+    }
+
     /// Whether later statements leave its rows as they are.
     pub(crate) fn is_detached(&self) -> bool {
         self.snapshot.is_some() || self.has_ended

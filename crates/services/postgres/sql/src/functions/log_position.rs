@@ -36,6 +36,7 @@ fn segments() -> Datum {
 }
 
 fn current(context: &mut Context, _: &[Datum], _: &Signature) -> Result<Datum> {
+    context.require_wide()?;
     Ok(of_number(context.transaction()?.timestamp().0))
 }
 

@@ -4,8 +4,9 @@
 //! parsed and bound again, so they are checked against the current privileges. Whatever else a
 //! session keeps between transactions *pins* it to its node.
 //!
-//! A checkpoint can also hold only the changes since the last one. Not here: which node keeps it,
-//! and when a session moves (`sql_tasks`).
+//! A checkpoint can also hold only the changes since the last one, and the block of a request that
+//! was taken back (`withdrawal`). Not here: which node keeps it, and when a session moves
+//! (`sql_tasks`).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +17,9 @@ use sql_syntax::session::{SessionStatement, TransactionStatement};
 
 use super::Session;
 use super::named_statements::SavedStatement;
+use super::withdrawal::SavedBlock;
 use crate::command::Command;
+use crate::lazy::LazySet;
 use crate::settings::{SessionRoute, Settings};
 use crate::{Error, parser, state};
 
@@ -31,10 +34,11 @@ pub struct Checkpoint {
     statements: BTreeMap<String, Option<SavedStatement>>,
     /// These change too often to be reported, so only a planned move carries them.
     values: Option<SavedValues>,
+    block: Option<Box<SavedBlock>>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-struct SavedSettings {
+pub(super) struct SavedSettings {
     values: [BTreeMap<String, String>; 2],
     placeholders: BTreeSet<String>,
 }
@@ -89,6 +93,20 @@ pub fn block_effects(text: &str) -> Option<Vec<BlockEffect>> {
     Some(parser::parse(text).ok()?.into_iter().map(Command::from).map(effect).collect())
 }
 
+impl SavedSettings {
+    pub(super) fn new(settings: &Settings, placeholders: &BTreeSet<String>) -> Self {
+        let mut values = settings.saved().map(BTreeMap::clone);
+        values[0].retain(|name, _| name != "role" || !planted(Bug::CheckpointLacksRole));
+        SavedSettings { values, placeholders: placeholders.clone() }
+    }
+
+    /// Returns the names of placeholders.
+    pub(super) fn restore(self, settings: &mut Settings) -> LazySet<String> {
+        settings.restore(self.values);
+        self.placeholders.into_iter().collect()
+    }
+}
+
 impl Checkpoint {
     /// Adds later changes.
     pub fn apply(&mut self, changes: Checkpoint) {
@@ -102,12 +120,28 @@ impl Checkpoint {
             };
         }
         self.settings = changes.settings.or(self.settings.take());
-        self.values = changes.values;
+        (self.values, self.block) = (changes.values, changes.block);
+    }
+
+    /// Adds later changes to earlier ones. Returns how many statements these name now.
+    pub fn merge(&mut self, changes: &Checkpoint) -> usize {
+        if changes.clears_statements {
+            (self.clears_statements, self.statements) = (true, BTreeMap::new());
+        }
+        self.statements.extend(changes.statements.clone());
+        self.settings = changes.settings.clone().or(self.settings.take());
+        self.statements.len()
+    }
+
+    /// Completes the changes for a dormant session by what only the latest checkpoint has.
+    #[must_use]
+    pub fn with_values_of(self, latest: &Checkpoint) -> Checkpoint {
+        Checkpoint { values: latest.values.clone(), block: latest.block.clone(), ..self }
     }
 
     /// The session has gone on, so `currval` may be outdated. A session that lacks it says so.
     pub fn forget_values(&mut self) {
-        self.values = None;
+        (self.values, self.block) = (None, None);
     }
 
     /// The text of a prepared statement.
@@ -153,6 +187,7 @@ impl Session {
             clears_statements: true,
             statements: self.context.statements.saved(),
             values: Some(self.saved_values()),
+            block: None,
         }
     }
 
@@ -187,13 +222,40 @@ impl Session {
     /// Continues the session of a checkpoint. [`Request::Resume`](crate::Request) must follow.
     /// `reports` says that a gateway keeps the checkpoint, and has to learn of changes.
     pub fn restore(&mut self, checkpoint: Checkpoint, reports: bool) {
+        std::sync::Arc::make_mut(&mut self.context.known_catalog).database = checkpoint.database;
+        self.adopt(checkpoint, reports);
+    }
+
+    /// Continues a session that has [withdrawn](Session::withdraw) a request, with the changes
+    /// that other nodes have reported since.
+    pub fn wake(&mut self, changes: Checkpoint) {
+        if changes.settings.is_some() || changes.statements.keys().any(|name| !name.is_empty()) {
+            self.plans.clear();
+        }
+        self.adopt(changes, true);
+        self.enter_saved_block();
+    }
+
+    /// For a session that has just ended its block, and goes on elsewhere in the saved one.
+    pub(super) fn hand_over(&mut self, block: Option<SavedBlock>) -> Checkpoint {
+        let changes = match self.reported {
+            Some(_) => self.last_checkpoint_changes(),
+            None => self.checkpoint(),
+        };
+        self.adopt(Checkpoint::default(), true);
+        Checkpoint { block: block.map(Box::new), ..changes }
+    }
+
+    fn adopt(&mut self, checkpoint: Checkpoint, reports: bool) {
         let context = &mut self.context;
-        std::sync::Arc::make_mut(&mut context.known_catalog).database = checkpoint.database;
-        if let Some(SavedSettings { values, placeholders }) = checkpoint.settings {
-            context.settings.restore(values);
-            context.placeholders = placeholders.into_iter().collect();
+        if let Some(saved) = checkpoint.settings {
+            context.placeholders = saved.restore(&mut context.settings);
+        }
+        if checkpoint.clears_statements {
+            context.statements.deallocate_all();
         }
         context.statements.restore(checkpoint.statements, &context.statement_cache, reports);
+        self.arrived_in = checkpoint.block;
         if let Some(SavedValues { numbers, random_state }) = checkpoint.values {
             context.sequences.restore(numbers);
             context.set_random_state(random_state);
@@ -227,9 +289,7 @@ impl Session {
 
     fn saved_settings(&self) -> SavedSettings {
         let (settings, placeholders) = self.committed_settings();
-        let mut values = settings.saved().map(BTreeMap::clone);
-        values[0].retain(|name, _| name != "role" || !planted(Bug::CheckpointLacksRole));
-        SavedSettings { values, placeholders: placeholders.clone() }
+        SavedSettings::new(settings, placeholders)
     }
 
     fn saved_values(&self) -> SavedValues {

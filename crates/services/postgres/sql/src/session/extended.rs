@@ -11,7 +11,7 @@ use sql_types::value::{binary_form, text_form};
 
 use super::formats::Formats;
 use super::named_statements::NamedStatement;
-use super::portal::Portal;
+use super::portal::{Portal, may_be_narrow};
 use super::{Session, Task, missing};
 use crate::context::Context;
 use crate::limits;
@@ -33,6 +33,19 @@ impl Session {
             && self.transaction_status() != TransactionStatus::Failed
             && !self.plans.is_long(&statement)
             && self.plans.needs_snapshot(&statement)
+    }
+
+    /// Whether that snapshot may be one of a single group, as far as that is known before it runs.
+    pub fn expects_narrow(&self) -> bool {
+        let Some(Task::Extended { request, .. }) = &self.task else { return false };
+        let isolation = match self.block {
+            Some(_) => self.context.transaction.isolation,
+            None => self.context.settings.default_isolation,
+        };
+        self.context.may_be_narrow(isolation)
+            && self.bound_by_batch(request).is_some_and(|statement| {
+                may_be_narrow(&statement.command) && !statement.backoff.begins_wide()
+            })
     }
 
     /// The statement of a batch that begins with its Bind.
@@ -150,7 +163,10 @@ impl Session {
             self.open_block(false);
             self.context.begin_statement();
         }
-        self.plans.plan_to_describe(statement, &mut self.context).map(Some)
+        self.context.allow_narrow();
+        let plan = self.plans.plan_to_describe(statement, &mut self.context)?;
+        self.context.end_narrow();
+        Ok(Some(plan))
     }
 
     fn describe_program_cursor(&mut self, name: &str) -> Result<bool> {

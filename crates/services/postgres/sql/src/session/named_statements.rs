@@ -200,8 +200,11 @@ impl NamedStatements {
         cache: &StatementCache,
         reports: bool,
     ) {
-        for (name, statement) in saved.into_iter().filter_map(|(name, it)| Some((name, it?))) {
-            self.insert(&name, NamedStatement::restored(statement, cache));
+        for (name, statement) in saved {
+            match statement {
+                Some(statement) => self.insert(&name, NamedStatement::restored(statement, cache)),
+                None => _ = self.close(&name),
+            }
         }
         let has_gateway_unnamed = self.by_name.contains_key("");
         self.changes =

@@ -231,7 +231,7 @@ impl Session {
         ends_transaction: bool,
     ) -> Result<bool> {
         match &portal.running {
-            None => self.start_portal(portal)?,
+            None => self.start_portal(portal, row_limit)?,
             Some(Running::Rows { .. }) => {
                 self.refuse_if_failed()?;
                 if portal.cursor.is_some() {
@@ -288,7 +288,7 @@ impl Session {
     }
 
     /// Runs the statement up to its first row, and to its end if it writes.
-    pub(super) fn start_portal(&mut self, portal: &mut Portal) -> Result<()> {
+    pub(super) fn start_portal(&mut self, portal: &mut Portal, row_limit: u64) -> Result<()> {
         if portal.begun {
             self.refuse_if_failed()?;
         } else {
@@ -298,12 +298,17 @@ impl Session {
             if self.attempts == 0 && locks_rows(&portal.statement.command) {
                 self.context.locker().allow_guess();
             }
-            if let Some(snapshot) =
-                self.offered_snapshot.take().filter(|_| self.context.lacks_snapshot())
+            if may_be_narrow(&portal.statement.command) && !portal.statement.backoff.begin_run() {
+                self.context.allow_narrow();
+            }
+            if let Some(snapshot) = self.offered_snapshot.take()
+                && self.context.lacks_snapshot()
+                && self.context.accepts_snapshot(snapshot.scope())
             {
                 self.context.provide_snapshot(snapshot);
             }
         }
+        self.context.require_wide_in_place()?;
         match portal.procedure.as_ref().filter(|run| run.has_ended_transaction()) {
             Some(run) => {
                 let transaction = &mut self.context.transaction;
@@ -322,13 +327,34 @@ impl Session {
         let running = self.attempt(run, kind, |session| {
             match session.may_run_as_procedure(&portal.statement.command) {
                 true => session.run_procedure(portal),
-                false => session.execute(&portal.statement.clone()),
+                false => {
+                    let mut running = session.execute(&portal.statement.clone())?;
+                    session.finish_narrow(&mut running, row_limit).map(|()| running)
+                }
             }
         })?;
+        self.context.note_width(&portal.statement.backoff);
         self.context.end_attempts(kind != StatementKind::TableLock);
         portal.run = std::mem::take(&mut self.context.statement.run);
         portal.running = Some(running);
         Ok(())
+    }
+
+    /// A query in a narrow snapshot may still have to restart, so it sends no rows before its end.
+    fn finish_narrow(&mut self, running: &mut Running, row_limit: u64) -> Result<()> {
+        let Running::Rows { rows: Rows::Cursor(query), .. } = running else { return Ok(()) };
+        if !self.context.is_narrow() {
+            return Ok(());
+        }
+        let most = Threshold::NarrowRows.of(limits::NARROW_ROWS);
+        let rows = if row_limit == 0 { most } else { most.min(row_limit as usize) };
+        if (row_limit == 0 || query.may_read_ahead())
+            && query.read_whole(rows, &mut self.context)?
+        {
+            return Ok(());
+        }
+        Threshold::NarrowRows.crossed_if(rows == most);
+        self.context.require_wide()
     }
 
     /// Runs work that may call functions of users. If it fails or unwinds, it leaves no writes.
@@ -403,7 +429,9 @@ impl Session {
                 self.finish_due_cursors()?;
             }
         }
-        let block = self.open_block(false);
+        self.open_block(false);
+        let block = self.block.as_mut().expect("it was just opened");
+        block.note_earlier(command, &self.context);
         block.statements += 1;
         block.has_queried |= command.is_planned();
         match keeps_snapshot {
@@ -608,6 +636,10 @@ impl Session {
             }
         }
     }
+}
+
+pub(super) fn may_be_narrow(command: &Command) -> bool {
+    matches!(command, Command::Query(_) | Command::Session(SessionStatement::Execute { .. }))
 }
 
 fn is_close(command: &Command) -> bool {

@@ -15,6 +15,7 @@ use sql_types::value::data_type::DataType;
 use super::shared_plans::SharedPlans;
 use super::statement_cache::Cached;
 use crate::command::Command;
+use crate::context::WideBackoff;
 use crate::plan::{Description, Plan};
 use crate::statistics::{query_id, without_literals};
 
@@ -39,6 +40,7 @@ pub(crate) struct Parsed {
     shown: OnceLock<Arc<str>>,
     query_id: OnceLock<i64>,
     pub(super) plans: SharedPlans,
+    pub(super) backoff: WideBackoff,
     /// `None` if it belongs to one session.
     pub(super) cached: Option<Cached>,
 }
@@ -47,8 +49,8 @@ impl Parsed {
     pub(super) fn new(command: Command, declared: Vec<DataType>, text: Arc<str>) -> Self {
         static NEXT: AtomicU64 = AtomicU64::new(0);
         let id = NEXT.fetch_add(1, Ordering::Relaxed);
-        let (shown, query_id, plans) = Default::default();
-        Self { id, command, text, declared, shown, query_id, plans, cached: None }
+        let (shown, query_id, plans, backoff) = Default::default();
+        Self { id, command, text, declared, shown, query_id, plans, backoff, cached: None }
     }
 
     pub(super) fn cached_as(self, cached: Cached) -> Self {

@@ -7,6 +7,7 @@ use sql_types::error::{Error, state};
 
 use super::Session;
 use super::checkpoint::LostBlock;
+use super::withdrawal::Earlier;
 use crate::catalog::Routine;
 use crate::context::Savepoint;
 use crate::outcome::{Result, refuse};
@@ -25,6 +26,7 @@ pub(super) struct Block {
     pub(super) has_queried: bool,
     /// One of them was a COPY FROM STDIN, whose data is gone.
     pub(super) has_copied_in: bool,
+    pub(super) earlier: Earlier,
     savepoints: Vec<NamedSavepoint>,
     /// What ROLLBACK returns to.
     pub(super) settings_before: Settings,
@@ -81,6 +83,7 @@ impl Session {
                 statements: 0,
                 has_queried: false,
                 has_copied_in: false,
+                earlier: Earlier::default(),
                 savepoints: Vec::new(),
                 settings_before: context.settings.clone(),
                 temporary_before: context.temporary.clone(),

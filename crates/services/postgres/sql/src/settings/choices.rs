@@ -1,6 +1,6 @@
 //! The settings whose value is one of a few choices that the engine acts on.
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub(crate) enum Isolation {
     #[default]
     ReadCommitted,

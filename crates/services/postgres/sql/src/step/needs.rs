@@ -121,6 +121,8 @@ pub struct WaitTerms {
     pub oldest_snapshot: Option<Timestamp>,
     /// See [`Session::needs_all_groups`](crate::Session::needs_all_groups).
     pub needs_all_groups: bool,
+    /// A snapshot of [one group](sql_transactions::SnapshotScope::Group) will do.
+    pub accepts_narrow: bool,
 }
 
 /// A need for which a statement waits in place.

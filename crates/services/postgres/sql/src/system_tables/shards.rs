@@ -15,6 +15,7 @@ use crate::execute::stored_row;
 use crate::outcome::Result;
 
 pub(super) fn rows(context: &mut Context, catalog: &Catalog, table: &mut Table) -> Result<()> {
+    context.read_current_routes()?;
     let principal = context.principal()?;
     for relation in catalog.relations.values().filter(|relation| relation.storage != 0) {
         let is_readable =

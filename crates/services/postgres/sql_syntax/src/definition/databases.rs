@@ -1,6 +1,7 @@
 //! Databases, and the settings that their sessions begin with.
 
 use super::{LocaleOptions, RoleName, SettingChange};
+use crate::tree::Expr;
 
 #[derive(Clone, Debug)]
 pub enum DatabaseChange {
@@ -25,12 +26,26 @@ pub enum DatabaseChange {
         name: String,
         to: Option<u32>,
     },
+    /// Moves the rows of all tables and indexes whose keys begin with this column.
+    MoveTenants {
+        name: String,
+        column: String,
+        ranges: TenantRanges,
+    },
     /// `None` stands for all roles or databases.
     Set {
         role: Option<RoleName>,
         database: Option<String>,
         change: SettingChange,
     },
+}
+
+#[derive(Clone, Debug)]
+pub enum TenantRanges {
+    /// Each range between these values gets a group of its own.
+    SplitAt(Vec<Expr>),
+    /// The rows from the first value on and before the second one.
+    Move { bounds: Box<[Option<Expr>; 2]>, to: Option<u32> },
 }
 
 /// `None` where the statement says nothing.
@@ -62,6 +77,7 @@ impl DatabaseChange {
             Self::Set { database: Some(_), role: None, .. }
             | Self::Rename { .. }
             | Self::Move { .. }
+            | Self::MoveTenants { .. }
             | Self::Alter { .. } => "ALTER DATABASE",
             Self::Set { .. } => "ALTER ROLE",
             Self::Drop { .. } => "DROP DATABASE",

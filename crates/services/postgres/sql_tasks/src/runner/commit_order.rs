@@ -1,9 +1,9 @@
 //! Commit Order: has a transaction commit after each snapshot that began before its COMMIT arrived.
 //!
-//! A snapshot of a spread database may have its timestamp from a group whose clock is ahead, and
-//! read the transaction's group later. So the commit asks all groups for their clocks. No snapshot
-//! of a whole database is ahead of its home. Its commit asks nothing, and only makes sure that the
-//! database is still whole.
+//! No snapshot of a whole database is ahead of its home. So its commit asks nothing, and only makes
+//! sure that the database is still whole. That of a spread database takes a stamp (`table_tasks`).
+//! Without homes, a snapshot may have its timestamp from any group whose clock is ahead, so the
+//! commit asks all groups for their clocks.
 
 use super::SessionRunner;
 use bytes::Bytes;
@@ -17,21 +17,40 @@ impl SessionRunner {
         self.tables.routes().is_some_and(|routes| routes.groups().len() > 1)
     }
 
-    /// Has the commit refused if its database has changed its home, in the place of a new snapshot.
-    /// Returns whether that is enough. The watch is the last read.
-    pub(super) fn watch_home(&self, commit: &mut Commit, is_staged: bool) -> bool {
+    /// Must come last before a transaction is sent.
+    pub(super) async fn order_commit(
+        &self,
+        commit: &mut Commit,
+        is_staged: bool,
+    ) -> Result<(), String> {
+        if (!is_staged && self.watch_home(commit))
+            || !self.has_several_groups()
+            || self.database().is_some_and(|database| database.home().is_some())
+        {
+            return Ok(());
+        }
+        Box::pin(self.follow_open_snapshots(commit, self.running.read_at)).await
+    }
+
+    /// Has the commit refused if its database has changed its home, in the place of a stamp.
+    /// Returns whether it does. The watch is the last read.
+    pub(super) fn watch_home(&self, commit: &mut Commit) -> bool {
         let (Some(database), Some(last)) = (self.database(), &self.snapshot) else { return false };
-        let is_enough = self.running.read_at.is_none()
-            && last.is_of_one_group()
-            && last.feature_level() >= HOMES_LEVEL
-            && !is_staged
-            && (!last.is_of_home() || commit.writes.iter().any(|write| is_movable(&write.key)));
-        commit.reads.extend(is_enough.then(|| Home::watch(database.number(), last.timestamp())));
-        is_enough
+        let watches = match database.home() {
+            Some(_) => !database.is_spread() && commit.writes.iter().any(|it| is_movable(&it.key)),
+            // A cluster with one group may have got more since the snapshot.
+            None => {
+                self.running.read_at.is_none()
+                    && last.is_of_one_group()
+                    && last.feature_level() >= HOMES_LEVEL
+            }
+        };
+        commit.reads.extend(watches.then(|| Home::watch(database.number(), last.timestamp())));
+        watches
     }
 
     /// `read_at` is the timestamp of a snapshot that was opened after COMMIT had arrived.
-    pub(super) async fn follow_open_snapshots(
+    async fn follow_open_snapshots(
         &self,
         commit: &mut Commit,
         read_at: Option<Timestamp>,

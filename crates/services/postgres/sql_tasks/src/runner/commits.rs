@@ -6,9 +6,9 @@
 //! repeated, so the next holder comes later.
 
 use super::SessionRunner;
-use super::waits::Limits;
+use super::waits::{Limits, Turn};
 use crate::client::{Certainty, Client, Right};
-use crate::limits::{DEADLOCK_LOOKS, DEADLOCK_PAUSE, LOCK_WAIT, REFUSALS_UNSHARED};
+use crate::limits::{DEADLOCK_LOOKS, DEADLOCK_PAUSE, REFUSALS_UNSHARED};
 use crate::table_answers;
 use bytes::Bytes;
 use clocks::WallTime;
@@ -141,12 +141,13 @@ impl SessionRunner {
     pub(super) async fn commit_autonomous(
         &mut self,
         client: &mut impl Client,
-        commit: Commit,
+        mut commit: Commit,
         takes_numbers: bool,
     ) -> Outcome {
         if let Err(error) = self.check_right(client, Right::Write) {
             return Outcome::Refused(error.into());
         }
+        self.watch_home(&mut commit);
         let outcome = self.send(client, None, commit).await;
         if matches!(outcome, Outcome::Committed(_)) && !takes_numbers {
             // What was done is not done again.
@@ -165,12 +166,10 @@ impl SessionRunner {
         mut commit: Commit,
     ) -> Outcome {
         self.database().inspect(|database| database.note_commit());
+        self.count_commit();
         let is_staged = session.commits_stage();
         self.trace_outbox(&mut commit, is_staged);
-        let mut ready = Ok(());
-        if !self.watch_home(&mut commit, is_staged) && self.has_several_groups() {
-            ready = Box::pin(self.follow_open_snapshots(&mut commit, self.running.read_at)).await;
-        }
+        let ready = self.order_commit(&mut commit, is_staged).await;
         if let Err(why) = ready.and(self.check_gateway().await) {
             let refused = table_answers::outcome(Ending::Refused(Refused::Because(why)));
             return self.after_transaction(client, session, refused).await;
@@ -256,15 +255,6 @@ impl SessionRunner {
                 Ok(ending) => return table_answers::outcome(ending),
                 Err(blocked) => *blocked,
             };
-            if by == Blocker::HomeChanged {
-                commit.reads.pop();
-                match Box::pin(self.follow_open_snapshots(&mut commit, None)).await {
-                    Ok(()) => continue,
-                    Err(why) => {
-                        return table_answers::outcome(Ending::Refused(Refused::Because(why)));
-                    }
-                }
-            }
             if let Blocker::Stage(stage) = by {
                 match Box::pin(self.outwait(client, WaitReason::Staged(stage))).await {
                     Ok(()) => continue,
@@ -318,8 +308,11 @@ impl SessionRunner {
                 }
                 Some(LockEnding::Given { held: Some(_), .. }) => {
                     self.tables.give_back(&self.host, &self.commits.attempts).await;
-                    let freed = self.host.within(LOCK_WAIT, woken);
-                    self.wait(client, self.limits(since), freed).await;
+                    let freed = self.next_turn(woken);
+                    if self.wait(client, self.limits(since), freed).await == Some(Turn::Deadlock) {
+                        self.unshare_tables();
+                        return Err(NotShared::Deadlock);
+                    }
                 }
                 Some(LockEnding::Given { .. }) if wanted != all => wanted.clone_from(&all),
                 Some(LockEnding::Deadlock { .. }) => {

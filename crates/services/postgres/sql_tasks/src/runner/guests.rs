@@ -7,20 +7,36 @@
 use super::SessionRunner;
 use crate::limits::PROBE_INTERVAL;
 use clocks::{GroupId, Monotonic, Term};
-use table_tasks::RelayName;
+use table_tasks::{Groups, RelayName};
 
 pub(super) struct Guest {
     relay: RelayName,
-    /// This node's leadership of the home when the gateway was last known to wait.
+    /// This node's leadership of the session's group when the gateway was last known to wait.
     led: Option<(GroupId, Term)>,
-    /// When the session has last asked for a snapshot, whose read barrier confirms a leadership.
-    pub(super) read_at: Monotonic,
+    /// When it has last asked the gateway, or for a snapshot whose barrier confirms that
+    /// leadership.
+    read_at: Monotonic,
 }
 
 impl SessionRunner {
     /// For a session that a gateway has opened here just now.
     pub fn serve_relay(&mut self, relay: RelayName) {
         self.guest = Some(Guest { relay, led: self.leadership(), read_at: self.host.now() });
+    }
+
+    /// Must come before a snapshot of these groups is asked for.
+    pub(super) fn note_barrier(&mut self, groups: Groups) {
+        if self.guest.is_none() {
+            return;
+        }
+        let is_confirming = match groups {
+            Groups::One(group) => self.is_routed() && self.own_group() == Some(group),
+            Groups::Home => self.database().is_none_or(|database| !database.is_spread()),
+            Groups::All => true,
+        };
+        if let Some(guest) = self.guest.as_mut().filter(|_| is_confirming) {
+            guest.read_at = self.host.now();
+        }
     }
 
     /// Must come before a commit.
@@ -31,16 +47,21 @@ impl SessionRunner {
         if led.is_some() && led == guest.led && is_recent {
             return Ok(());
         }
+        let asked_at = self.host.now();
         if !Box::pin(guest.relay.is_open(&*self.host)).await {
             return Err("the node of its client does not answer".to_owned());
         }
-        guest.led = led;
+        (guest.led, guest.read_at) = (led, asked_at);
         Ok(())
     }
 
+    fn own_group(&self) -> Option<GroupId> {
+        let home = || self.database()?.home().map(|home| home.group);
+        self.placement.led_group.filter(|_| self.is_routed()).or_else(home).or(self.tables.first())
+    }
+
     fn leadership(&self) -> Option<(GroupId, Term)> {
-        let home = self.database().and_then(|database| database.home());
-        let group = home.map(|home| home.group).or(self.tables.first())?;
+        let group = self.own_group()?;
         Some((group, self.host.leads(group)?))
     }
 }

@@ -6,7 +6,9 @@ use super::commits::Sender;
 use super::waits::Limits;
 use crate::client::{Client, Length, Right};
 use crate::table_answers::{self, NoSnapshot};
-use sql::{Answer, Error, MEMORY_PAUSE_MILLIS, Need, Session, ShardMove, SqlState, Wait};
+use sql::{
+    Answer, Error, MEMORY_PAUSE_MILLIS, MovingRows, Need, Session, ShardMove, SqlState, Wait,
+};
 use sql_transactions::RowSnapshot;
 use std::sync::{Arc, PoisonError};
 
@@ -151,31 +153,28 @@ impl SessionRunner {
     async fn move_rows(
         &self,
         client: &mut impl Client,
-        ShardMove { database, spans, to }: ShardMove,
+        ShardMove { database, rows, to }: ShardMove,
     ) -> Answer {
         // A move of a database takes room in a group that others share.
-        let right = if spans.is_some() { Right::Write } else { Right::WriteAllDatabases };
-        let moved = match self.check_right(client, right) {
-            Ok(()) => match spans {
-                Some(spans) => self
-                    .tables
-                    .move_rows_of(&self.host, &[database], &spans, to)
-                    .await
-                    .map_err(table_answers::not_moved),
-                None => {
-                    let moving = self.tables.move_database(&self.host, database, to);
-                    match self.wait_unseen(client, Limits::OF_WORK, moving).await {
-                        Some(moved) => moved.map_err(table_answers::not_moved),
-                        None => {
-                            let hint = "The move goes on: see quorate_homes.";
-                            Err(self.interruption().hint(hint))
-                        }
-                    }
-                }
-            },
-            denied => denied,
+        let is_of_table = matches!(rows, MovingRows::Spans(_));
+        let right = if is_of_table { Right::Write } else { Right::WriteAllDatabases };
+        if let Err(denied) = self.check_right(client, right) {
+            return Answer::Moved(Err(Box::new(denied)));
+        }
+        let SessionRunner { host, tables, .. } = self;
+        let moved = match rows {
+            MovingRows::Spans(spans) => tables.move_rows_of(host, &[database], &spans, to).await,
+            MovingRows::Ranges(ranges) => tables.split_database(host, database, &ranges).await,
+            MovingRows::Database => {
+                let moving = tables.move_database(host, database, to);
+                let Some(moved) = self.wait_unseen(client, Limits::OF_WORK, moving).await else {
+                    let hint = "The move goes on: see quorate_homes.";
+                    return Answer::Moved(Err(Box::new(self.interruption().hint(hint))));
+                };
+                moved
+            }
         };
-        Answer::Moved(moved.map_err(Box::new))
+        Answer::Moved(moved.map_err(|why| Box::new(table_answers::not_moved(why))))
     }
 
     /// Ends what the last read has met.

@@ -2,7 +2,7 @@
 
 use super::SessionRunner;
 use crate::client::Client;
-use crate::limits::{ASKS_IN_A_ROW, LOCK_WAIT};
+use crate::limits::{ASKS_IN_A_ROW, DEADLOCK_SEARCH, LOCK_WAIT};
 use bytes::Bytes;
 use clocks::Monotonic;
 use sql::{Error, GivenLocks, Guard, Interrupt, LockAnswer, LockRequest, SqlState};
@@ -23,6 +23,15 @@ const NO_LEADER: SqlState = SqlState("53000");
 pub(super) struct Limits {
     /// `lock_timeout` passes then.
     gives_up_at: Option<Monotonic>,
+}
+
+/// How a wait at a keeper has ended.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Turn {
+    /// The keeper has said that the session can ask again.
+    Woken,
+    Unheard,
+    Deadlock,
 }
 
 impl Limits {
@@ -72,6 +81,27 @@ impl SessionRunner {
         client: &mut impl Client,
         request: LockRequest,
     ) -> LockAnswer {
+        let may_sort = request.wait_policy == WaitPolicy::Waits;
+        if let Some(locks) = self.tables.by_keeper(self.number, &request.locks).filter(|_| may_sort)
+        {
+            // The order of locks matters only to a session that waits for one of them.
+            let (count, wait_policy) = (locks.len(), WaitPolicy::Refuses);
+            let sorted = LockRequest { wait_policy, locks, ..request };
+            match Box::pin(self.lock_in_order(client, sorted)).await {
+                LockAnswer::Given(given) if given.held.is_some() || given.examined < count => {
+                    self.free_new_locks(&given);
+                }
+                answer => return answer,
+            }
+        }
+        self.lock_in_order(client, request).await
+    }
+
+    async fn lock_in_order(
+        &mut self,
+        client: &mut impl Client,
+        request: LockRequest,
+    ) -> LockAnswer {
         self.begin_lock_wait();
         let LockRequest { wait_policy, enough, seen, locks } = request;
         let waits = Vec::new();
@@ -80,60 +110,80 @@ impl SessionRunner {
         self.locks.leave_line(self.number);
         // A lock that the leader still counts as the session's could look like a deadlock.
         self.freed_locks().await;
-        let (mut refusal, mut read_index) = (None, None);
-        for _ in 0..ASKS_IN_A_ROW {
+        let (mut refusal, mut asks) = (None, 0);
+        while asks < ASKS_IN_A_ROW {
             let woken = self.locks.expect(self.number);
-            read_index = None;
-            match self.ask_leader(client, &mut wish).await {
-                Some(LockEnding::Given {
-                    taken,
-                    examined,
-                    held,
-                    guard,
-                    has_home,
-                    index,
-                    granted,
-                }) => {
-                    given.granted = given.granted.max(granted);
-                    read_index = index;
-                    if taken.iter().any(|(lock, _)| is_advisory(&lock.key)) {
-                        given.guards = self.guards(guard, has_home);
-                    }
-                    given.taken.extend(taken);
-                    (given.examined, given.held) = (given.examined + examined, held);
-
-                    wish.locks.drain(..examined.min(wish.locks.len()));
-                }
-                Some(LockEnding::Deadlock { taken }) => {
-                    given.taken.extend(taken.into_iter().map(|lock| (lock, seen)));
-                    refusal = Some(LockAnswer::Deadlock);
-                }
-                Some(LockEnding::Unknown) => refusal = Some(LockAnswer::Unknown),
-                Some(LockEnding::Refused(why)) => {
-                    refusal = Some(LockAnswer::Refused(Error::new(NO_LEADER, why)));
-                }
-                // Without an answer, the session ends or asks again.
-                None => break,
-            }
+            self.running.read_index = None;
+            // Without an answer, the session ends or asks again.
+            let Some(ending) = self.ask_leader(client, &mut wish).await else { break };
+            let wanted = wish.locks.len();
+            refusal = self.note_ending(ending, &mut wish, &mut given);
             if refusal.is_some() || given.held.is_none() {
                 self.running.waiting_since = None;
             }
-            if refusal.is_some() || wait_policy != WaitPolicy::Waits || wish.locks.is_empty() {
+            let has_enough = wait_policy == WaitPolicy::Skips && wish.enough == 0;
+            if refusal.is_some() || wish.locks.is_empty() || has_enough {
                 break;
             }
-            given.has_waited |= given.held.is_some();
-            if given.held.is_some() && !self.await_turn(client, woken).await {
+            let has_advanced = given.held.is_none() && wish.locks.len() < wanted;
+            if has_advanced && self.tables.has_several_keepers(self.number) {
+                continue;
+            }
+            if wait_policy != WaitPolicy::Waits {
                 break;
+            }
+            (asks, given.has_waited) = (asks + 1, given.has_waited || given.held.is_some());
+            if given.held.is_some() {
+                let turn = self.await_turn(client, woken).await;
+                refusal = (turn == Turn::Deadlock).then_some(LockAnswer::Deadlock);
+                if turn != Turn::Woken {
+                    break;
+                }
             }
         }
         self.locks.expect_nothing(self.number);
         if refusal.is_some() {
-            let names = given.taken.iter().flat_map(|(lock, _)| lock.names());
-            let new: Vec<Bytes> = names.filter(|key| !self.locks.has(self.number, key)).collect();
-            self.tables.unlock(self.number, &new);
+            self.free_new_locks(&given);
         }
-        self.running.read_index = read_index;
         refusal.unwrap_or(LockAnswer::Given(given))
+    }
+
+    /// The session does not learn that it has got them.
+    fn free_new_locks(&self, given: &GivenLocks) {
+        let names = given.taken.iter().flat_map(|(lock, _)| lock.names());
+        let new: Vec<Bytes> = names.filter(|key| !self.locks.has(self.number, key)).collect();
+        self.tables.unlock(self.number, &new);
+    }
+
+    /// Moves what a keeper has given out of the wish. Returns the answer if it has refused.
+    fn note_ending(
+        &mut self,
+        ending: LockEnding,
+        wish: &mut LockWish,
+        given: &mut GivenLocks,
+    ) -> Option<LockAnswer> {
+        match ending {
+            LockEnding::Given { taken, examined, held, guard, has_home, index, granted } => {
+                given.granted = given.granted.max(granted);
+                self.running.read_index = index;
+                if taken.iter().any(|(lock, _)| is_advisory(&lock.key)) {
+                    given.guards = self.guards(guard, has_home);
+                }
+                if wish.wait_policy == WaitPolicy::Skips {
+                    wish.enough = wish.enough.saturating_sub(taken.len());
+                }
+                given.taken.extend(taken);
+                (given.examined, given.held) = (given.examined + examined, held);
+                wish.locks.drain(..examined.min(wish.locks.len()));
+                None
+            }
+            LockEnding::Deadlock { taken } => {
+                given.taken.extend(taken.into_iter().map(|lock| (lock, wish.seen)));
+                Some(LockAnswer::Deadlock)
+            }
+            LockEnding::Unknown => Some(LockAnswer::Unknown),
+            LockEnding::Refused(why) => Some(LockAnswer::Refused(Error::new(NO_LEADER, why))),
+        }
     }
 
     /// The call itself is no wait for a lock, and may take its time whatever `lock_timeout` is.
@@ -149,12 +199,30 @@ impl SessionRunner {
         self.wait_unseen(client, limits, self.tables.lock(&self.host, wish)).await
     }
 
-    /// Returns whether the leader has said that the session can ask again.
-    async fn await_turn(&mut self, client: &mut impl Client, woken: oneshot::Receiver<()>) -> bool {
+    async fn await_turn(&mut self, client: &mut impl Client, woken: oneshot::Receiver<()>) -> Turn {
         // The holder may have to write there before the lock is free.
         self.tables.give_back(&self.host, &self.commits.attempts).await;
         let limits = self.continued_limits();
-        matches!(self.wait(client, limits, self.host.within(LOCK_WAIT, woken)).await, Some(Some(_)))
+        self.wait(client, limits, self.next_turn(woken)).await.unwrap_or(Turn::Unheard)
+    }
+
+    /// A keeper finds only the deadlocks among its own locks.
+    pub(super) async fn next_turn(&self, woken: oneshot::Receiver<()>) -> Turn {
+        let deadlock = async {
+            if self.tables.has_several_keepers(self.number) {
+                self.host.pause(DEADLOCK_SEARCH).await;
+                if Box::pin(self.tables.is_deadlock_victim(&self.host, self.number)).await {
+                    return Turn::Deadlock;
+                }
+            }
+            std::future::pending().await
+        };
+        let woken = async {
+            // The sender is also dropped if the session has to look again.
+            let _ = woken.await;
+            Turn::Woken
+        };
+        self.host.within(LOCK_WAIT, first_of(woken, deadlock)).await.unwrap_or(Turn::Unheard)
     }
 
     /// A lock of the common keeper passes to the keeper of the database, once that has a home. So

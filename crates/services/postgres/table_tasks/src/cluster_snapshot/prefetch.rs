@@ -9,8 +9,9 @@ use crate::lock;
 use crate::snapshots::{LateGroup, Snapshots};
 use clocks::GroupId;
 use sql_rows::{Reader, RowCount, Span, wanted};
-use sql_transactions::{Direction, Route, Unready};
+use sql_transactions::{Direction, Route, SnapshotScope, Unready};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::mem::take;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Weak};
 use store::Wanted;
@@ -24,11 +25,18 @@ pub(super) struct Announced {
     last: VecDeque<ByGroup>,
     /// Groups that were not asked, since they have not reached the snapshot's timestamp.
     lagging: BTreeSet<GroupId>,
+    /// See [`Announced::expect`].
+    expected: BTreeSet<GroupId>,
     /// The shared readers that have got the last announcements too.
     told: BTreeMap<GroupId, Weak<Reader>>,
 }
 
 impl Announced {
+    /// A wide snapshot will read these groups, and cannot tell whether they lag.
+    pub(super) fn expect(&mut self, groups: impl Iterator<Item = GroupId>) {
+        self.expected.extend(groups);
+    }
+
     fn of(&self, group: GroupId) -> impl Iterator<Item = &Wanted> {
         self.last.iter().filter_map(move |all| all.get(&group)).flatten()
     }
@@ -62,8 +70,11 @@ impl ClusterSnapshot {
 
     /// Has the lagging groups advanced with the next one that a read needs. Returns them.
     pub(super) fn wish_advances(&self) -> BTreeSet<GroupId> {
-        let lagging = std::mem::take(&mut lock(&self.announced).lagging);
-        lock(&self.tables.advances).wish(&lagging, self.moment.timestamp);
+        let (at, announced) = (self.moment.timestamp, &mut *lock(&self.announced));
+        let (mut lagging, expected) = (take(&mut announced.lagging), take(&mut announced.expected));
+        let mut advances = lock(&self.tables.advances);
+        lagging.extend(expected.into_iter().filter(|group| !advances.has_reached(*group, at)));
+        advances.wish(&lagging, at);
         lagging
     }
 
@@ -105,9 +116,16 @@ impl ClusterSnapshot {
                 add(route, Rows::First(&piece, direction, limit));
             }
         }
-        all.retain(|group, _| snapshots.is_remote(&*self.host, *group));
         let mut announced = lock(&self.announced);
-        announced.lagging.append(&mut lagging);
+        match self.scope {
+            SnapshotScope::Database => announced.expect(all.keys().copied()),
+            SnapshotScope::Group(own) => all.retain(|group, _| group.0 == own),
+            SnapshotScope::Cluster | SnapshotScope::Home => {}
+        }
+        all.retain(|group, _| snapshots.is_remote(&*self.host, *group));
+        if !matches!(self.scope, SnapshotScope::Group(_)) {
+            announced.lagging.append(&mut lagging);
+        }
         if all.is_empty() || !may_wait() {
             return;
         }

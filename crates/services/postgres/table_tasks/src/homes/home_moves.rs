@@ -11,12 +11,12 @@
 use crate::limits::{HOME_INTERVAL, REFUSED_MOVES, RETRY_INTERVAL};
 use crate::recovery::{ABANDONED, discard};
 use crate::sharding::shard_moves::group_numbered;
-use crate::{Attempts, ClusterSnapshot, Ending, NotMoved, Tables, found_groups};
+use crate::{Attempts, ClusterSnapshot, Ending, NotMoved, Tables, found_groups, lock};
 use bytes::Bytes;
 use clocks::GroupId;
 use mutants::{Bug, planted};
 use sql_rows::{Commit, Direction, Place, Read, Span, Write};
-use sql_transactions::{DatabaseRows, Home, HomeState, Route, Routes, RowSnapshot};
+use sql_transactions::{DatabaseRows, Home, HomeState, LockRanges, Route, Routes, RowSnapshot};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tasks::SharedHost;
@@ -102,7 +102,48 @@ impl Tables {
             }
             Ok(())
         };
-        self.move_spans(&**host, spans, to, &mark).await
+        let moved = self.move_spans(&**host, spans, to, &mark).await;
+        // The reconciler makes up for a failure.
+        for database in databases.iter().filter(|_| lock(&self.silent).is_empty()) {
+            drop(self.place_locks(host, *database).await);
+        }
+        moved
+    }
+
+    /// Has the locks of a spread database follow its rows. Returns whether they are known to.
+    pub(super) async fn place_locks(
+        self: &Arc<Tables>,
+        host: &SharedHost,
+        database: u32,
+    ) -> Result<bool, String> {
+        let snapshot = self.read_all(host).await?;
+        let home = self.home_in(host, &snapshot, database).await?;
+        let Some(home @ Home { state: HomeState::Spread, .. }) = home else { return Ok(true) };
+        let (Some(rows), Some(routes)) =
+            (self.rows_in(host, &snapshot, database).await?, self.routes())
+        else {
+            return Ok(true);
+        };
+        let ranges = LockRanges::of(&rows, &routes, home.group);
+        if !snapshot.is_whole() || ranges == self.ranges_in(host, &snapshot, database).await? {
+            return Ok(snapshot.is_whole());
+        }
+        let home = Home { epoch: home.epoch + 1, ..home };
+        let mut commit = home_change(database, home, snapshot.timestamp());
+        drop(snapshot);
+        let value = (!ranges.is_empty()).then(|| ranges.encode());
+        commit.writes.push(Write { key: LockRanges::key(database), value });
+        self.commit_homes(host, commit).await
+    }
+
+    async fn ranges_in(
+        &self,
+        host: &SharedHost,
+        snapshot: &Arc<ClusterSnapshot>,
+        database: u32,
+    ) -> Result<LockRanges, String> {
+        let read = move |rows: Arc<dyn RowSnapshot>| LockRanges::read(&*rows, database).ok();
+        self.read_settled(&**host, snapshot, read).await
     }
 
     /// The databases that have some of these rows.
@@ -186,14 +227,18 @@ impl Tables {
             found.collect::<Result<Vec<_>, _>>().ok()
         };
         abandoned.extend(self.read_settled(&**host, &snapshot, read).await?.into_iter().flatten());
+        let had_ranges = !self.ranges_in(host, &snapshot, database).await?.is_empty();
         let (since, places) = (snapshot.timestamp(), self.whereabouts(host).await?);
         drop(snapshot);
         if !places.are_settled_in(&rows, to) {
             return self.move_away(host, (database, to), &rows.spans(), &places).await;
         }
-        let epoch = home.epoch + u32::from(home.group != to);
+        let epoch = home.epoch + u32::from(home.group != to || had_ranges);
         let mut commit =
             home_change(database, Home { group: to, epoch, state: HomeState::Whole }, since);
+        commit
+            .writes
+            .extend(had_ranges.then(|| Write { key: LockRanges::key(database), value: None }));
         // Rows of dropped tables have moved too. The new group collects them only if it has seen
         // them being given up.
         let again =
@@ -261,7 +306,7 @@ impl Tables {
 
     /// Returns whether it is known to be committed. If not, the homes have to be read again.
     pub(super) async fn commit_homes(
-        &self,
+        self: &Arc<Tables>,
         host: &SharedHost,
         commit: Commit,
     ) -> Result<bool, String> {

@@ -1,9 +1,11 @@
 //! Load Balancer: moves whole databases to other homes, if that relieves the busiest node.
+//! Otherwise it may split one (`tenant_splits`).
 //!
 //! It works at the leader of the first group. Each round collects what the sessions of each
 //! database have done at each member. An idle cluster founds no groups and logs nothing. Not here:
 //! which databases move (`sql_transactions::LoadBalance`).
 
+use super::tenant_splits::{Splits, Step};
 use crate::limits::LOCK_CALL;
 use crate::{SpreadLimits, Tables, found_groups, lock};
 use bytes::{BufMut, Bytes, BytesMut};
@@ -27,7 +29,7 @@ type AllWork = BTreeMap<u32, BTreeMap<NodeId, Work>>;
 /// Works until it is dropped.
 pub(crate) async fn run((host, tables): (SharedHost, Arc<Tables>), limits: SpreadLimits) {
     // The counts of the first round, and of one in which databases have moved, say nothing.
-    let mut is_steady = false;
+    let (mut is_steady, mut splits) = (false, Splits::default());
     loop {
         host.pause(limits.interval).await;
         let first = tables.find_first(&*host).ok().flatten();
@@ -41,11 +43,11 @@ pub(crate) async fn run((host, tables): (SharedHost, Arc<Tables>), limits: Sprea
             continue;
         };
         if std::mem::replace(&mut is_steady, true) {
-            is_steady =
-                balance(&host, &tables, (first, limits), work).await.unwrap_or_else(|why| {
-                    tracing::warn!("databases were not balanced by load: {why}");
-                    false
-                });
+            let balanced = balance((&host, &tables), (first, limits), work, &mut splits).await;
+            is_steady = balanced.unwrap_or_else(|why| {
+                tracing::warn!("databases were not balanced by load: {why}");
+                false
+            });
         }
     }
 }
@@ -69,23 +71,27 @@ async fn collect(host: &SharedHost) -> Option<AllWork> {
 
 /// Begins the moves that are due. Returns whether the next round can use its counts.
 async fn balance(
-    host: &SharedHost,
-    tables: &Arc<Tables>,
+    (host, tables): (&SharedHost, &Arc<Tables>),
     (first, limits): (GroupId, SpreadLimits),
     mut work: AllWork,
+    splits: &mut Splits,
 ) -> Result<bool, String> {
     let least = (limits.busy as f64 * limits.interval.as_secs_f64()) as u64;
     let load = |(database, work): (&u32, &BTreeMap<NodeId, Work>)| {
-        (*database, DatabaseLoad { home: first, is_whole: true, work: work.clone() })
+        let work = work.clone();
+        (*database, DatabaseLoad { home: first, is_whole: true, is_routed: false, work })
     };
     // No node is busier than the first group's leader would be with all databases.
     let leaders = [(first, host.member())].into();
     let mut balance = LoadBalance { first, leaders, databases: work.iter().map(load).collect() };
-    if work.len() < 2 || balance.busiest() < least {
+    if balance.busiest() < least && !splits.is_on_trial() {
         return Ok(true);
     }
     let snapshot = tables.read_all(host).await?;
-    if limits.moves_databases.is_none() && !tables.began_with_homes(host, &snapshot).await? {
+    let may_split = tables.routes_spread(host, &snapshot).await?;
+    let may_move = work.len() > 1
+        && (limits.moves_databases.is_some() || tables.began_with_homes(host, &snapshot).await?);
+    if !may_move && !may_split {
         return Ok(true);
     }
     balance.databases.clear();
@@ -96,38 +102,63 @@ async fn balance(
             Some(HomeState::Whole) | None => true,
         };
         let home = home.map_or(first, |home| home.group);
-        let load = work.remove(&database).map(|work| DatabaseLoad { home, is_whole, work });
+        let is_routed = may_split && !is_whole;
+        let load =
+            work.remove(&database).map(|work| DatabaseLoad { home, is_whole, is_routed, work });
         balance.databases.extend(load.map(|load| (database, load)));
     }
     drop(snapshot);
-    let core = host.cluster().map_err(|failure| failure.to_string())?;
-    let members = core.members().map_err(|failure| failure.to_string())?;
-    let groups = core.groups().map_err(|failure| failure.to_string())?.into_values();
-    let groups: Vec<GroupId> =
-        groups.filter(|it| it.kind == sql_rows::CODE).map(|it| it.id).collect();
-    drop(core);
-    for group in &groups {
-        let Some(leader) = host.leader(*group) else { return Ok(false) };
-        balance.leaders.insert(*group, leader);
+    let Some(wider) = add_leaders(host, &mut balance)? else { return Ok(false) };
+    if splits.is_on_trial() {
+        return splits.judge((host, tables), &balance).await.map(|step| step == Step::Nothing);
     }
     if balance.busiest() < least {
         return Ok(true);
     }
-    if groups.len() < members.len() {
-        // Groups are founded only if leaders at the other members would help.
-        let mut wider = balance.clone();
-        let idle = members.iter().filter(|it| balance.leaders.values().all(|one| *one != it.id));
-        wider.leaders.extend(idle.zip(1..).map(|(it, at)| (GroupId(u32::MAX - at), it.id)));
-        if !wider.plan().is_empty() {
-            return found_groups(&**host, members.len() as u32).await.map(|_| false);
-        }
+    // Groups are founded only if leaders at the other members would help.
+    let lacks_groups = wider.leaders.len() > balance.leaders.len();
+    let step = match may_move && !wider.clone().plan().is_empty() {
+        true if lacks_groups => Step::NeedsGroups,
+        true => move_databases((host, tables), balance).await?,
+        false if may_split => splits.split((host, tables), (&balance, &wider)).await?,
+        false => Step::Nothing,
+    };
+    if step == Step::NeedsGroups {
+        found_groups(&**host, wider.leaders.len() as u32).await?;
     }
-    let plan = balance.plan();
-    for (database, to) in &plan {
+    Ok(step == Step::Nothing)
+}
+
+/// Returns the same balance with one group for each member. `None`: a group has no leader.
+fn add_leaders(
+    host: &SharedHost,
+    balance: &mut LoadBalance,
+) -> Result<Option<LoadBalance>, String> {
+    let core = host.cluster().map_err(|failure| failure.to_string())?;
+    let members = core.members().map_err(|failure| failure.to_string())?;
+    let groups = core.groups().map_err(|failure| failure.to_string())?.into_values();
+    for group in groups.filter(|it| it.kind == sql_rows::CODE) {
+        let Some(leader) = host.leader(group.id) else { return Ok(None) };
+        balance.leaders.insert(group.id, leader);
+    }
+    let (mut wider, lacking) =
+        (balance.clone(), members.len().saturating_sub(balance.leaders.len()));
+    let idle = members.iter().filter(|it| balance.leaders.values().all(|one| *one != it.id));
+    wider
+        .leaders
+        .extend(idle.take(lacking).zip(1..).map(|(it, at)| (GroupId(u32::MAX - at), it.id)));
+    Ok(Some(wider))
+}
+
+async fn move_databases(
+    (host, tables): (&SharedHost, &Arc<Tables>),
+    balance: LoadBalance,
+) -> Result<Step, String> {
+    for (database, to) in balance.plan() {
         tracing::info!(database, %to, "a database moves because of its load");
-        tables.begin_move(host, *database, *to).await?;
+        tables.begin_move(host, database, to).await?;
     }
-    Ok(plan.is_empty())
+    Ok(Step::Moved)
 }
 
 impl Tables {
@@ -141,6 +172,7 @@ impl Tables {
                 out.put_u32(*number);
                 out.put_u64(snapshots);
                 out.put_u64(commits);
+                out.put_u64(listed.database.wide.swap(0, Relaxed));
             }
         }
         out.freeze()
@@ -152,7 +184,8 @@ fn decode(mut answer: Bytes) -> Result<Vec<(u32, Work)>, DecodeError> {
     let count = |input: &mut Bytes| get_u64(input).map(|count| count.min(u32::MAX.into()));
     let (input, mut all) = (&mut answer, Vec::new());
     while !input.is_empty() {
-        all.push((get_u32(input)?, Work { snapshots: count(input)?, commits: count(input)? }));
+        let (database, snapshots, commits) = (get_u32(input)?, count(input)?, count(input)?);
+        all.push((database, Work { snapshots, commits, wide: count(input)? }));
     }
     Ok(all)
 }

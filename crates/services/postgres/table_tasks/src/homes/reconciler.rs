@@ -2,7 +2,8 @@
 //!
 //! It works only in a cluster with several groups of tables, and looks again whenever shared rows
 //! have changed. A database without a home gets the first group. It is whole if none of its rows
-//! has moved. All progress lies in rows, so a new leader goes on where the last one has stopped.
+//! has moved. The locks of a spread one follow its rows. All progress lies in rows, so a new leader
+//! goes on where the last one has stopped.
 
 use super::home_moves::home_change;
 use crate::limits::{DATABASE_MOVES_MAX, HOME_INTERVAL, HOMES_PER_COMMIT};
@@ -10,7 +11,7 @@ use crate::{Tables, lock};
 use clocks::{GroupId, Term};
 use sql_rows::limits::HOMES_LEVEL;
 use sql_rows::{Commit, Timestamp};
-use sql_transactions::{Home, HomeState, RowSnapshot};
+use sql_transactions::{Home, HomeState, Routes, RowSnapshot};
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use tasks::SharedHost;
@@ -25,6 +26,8 @@ struct Reconciler {
     /// Whether the databases that are marked as whole were found to be so. A repair or a restore
     /// may have moved their rows.
     is_checked: bool,
+    /// The routes that the locks of all spread databases follow.
+    placed: Option<Arc<Routes>>,
     moving: Arc<Mutex<BTreeSet<u32>>>,
 }
 
@@ -41,10 +44,8 @@ pub(crate) async fn run((host, tables): (SharedHost, Arc<Tables>)) {
         if let Some((first, term)) = led {
             let (_, reconciler) = leading.get_or_insert_with(|| {
                 let (host, tables, moving) = (host.clone(), tables.clone(), Arc::clone(&moving));
-                (
-                    term,
-                    Reconciler { host, tables, first, settled_at: None, is_checked: false, moving },
-                )
+                let (settled_at, is_checked, placed) = Default::default();
+                (term, Reconciler { host, tables, first, settled_at, is_checked, placed, moving })
             });
             is_settled = reconciler.look().await.unwrap_or_else(|why| {
                 tracing::debug!("databases get their homes later: {why}");
@@ -65,19 +66,24 @@ impl Reconciler {
         let Some((head, _)) = tables.newest_head(&*host, self.first) else { return Ok(false) };
         self.is_checked &= !head.is_fenced;
         let has_homes = head.others > 0 && head.feature_level >= HOMES_LEVEL && !head.is_fenced;
-        if !has_homes || self.settled_at == Some(head.shared_since) {
+        let routes = tables.routes();
+        let is_placed = self.placed == routes && self.is_checked;
+        if !has_homes || (self.settled_at == Some(head.shared_since) && is_placed) {
             return Ok(true);
         }
         let snapshot = tables.read_all(&host).await?;
         let homes = tables.homes_in(&host, &snapshot).await?;
-        let (mut doubtful, mut is_settled) = (Vec::new(), true);
+        let (mut doubtful, mut is_settled, mut are_placed) = (Vec::new(), true, true);
         for (database, home) in homes {
             match home.map(|home| home.state) {
                 Some(HomeState::MovingTo(_)) => {
                     self.resume_move(database);
                     is_settled = false;
                 }
-                Some(HomeState::Spread) => {}
+                Some(HomeState::Spread) if is_placed => {}
+                Some(HomeState::Spread) => {
+                    are_placed &= tables.place_locks(&host, database).await?
+                }
                 Some(HomeState::Whole) if self.is_checked => {}
                 Some(HomeState::Whole) | None => doubtful.push((database, home)),
             }
@@ -102,6 +108,8 @@ impl Reconciler {
             }
         }
         drop(snapshot);
+        self.placed = routes.filter(|_| are_placed && commit.writes.is_empty());
+        is_settled &= are_placed;
         if !commit.writes.is_empty() {
             return tables.commit_homes(&host, commit).await.map(|_| false);
         }

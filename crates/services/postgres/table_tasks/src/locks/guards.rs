@@ -9,7 +9,8 @@ use bytes::Bytes;
 use clocks::NodeId;
 use sql_rows::{Command, Commit, Direction, Outcome, Read, Reader, Row, Span, Timestamp, Write};
 use sql_transactions::{
-    GUARD_STORAGE, Home, LockSite, RowSnapshot, database_guard_key, database_guards, guard_key,
+    GUARD_STORAGE, Home, KeeperRole, LockSite, RowSnapshot, database_guard_key, database_guards,
+    guard_key,
 };
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -45,10 +46,11 @@ impl Tables {
             };
         }
         let snapshot = self.verify_home(host, site.database).await?;
-        if self.database(site.database).home().map(|home| home.lock_site(site.database))
-            != Some(site)
-        {
-            return Err("the database has another home".to_owned());
+        if !self.locks.is_current(site) {
+            return Err("the database has other keepers".to_owned());
+        }
+        if site.role == KeeperRole::Rows {
+            return Ok((snapshot.timestamp(), Guards::new()));
         }
         let all = database_guards(site.database);
         let read = move |rows: Arc<dyn RowSnapshot>| {
@@ -65,7 +67,7 @@ impl Tables {
         guards: &mut Guards,
         members: &[NodeId],
     ) -> Result<(), String> {
-        if members.is_empty() {
+        if members.is_empty() || site.role == KeeperRole::Rows {
             return Ok(());
         }
         // A leader that was deposed changes nothing more.
@@ -75,6 +77,9 @@ impl Tables {
         let mut reads: Vec<Read> =
             members.iter().map(|member| read(key_of(site, *member))).collect();
         reads.extend((!site.is_common()).then(|| read(Home::key(site.database))));
+        // A whole database needs no stamp, and so no other group.
+        let is_whole = !site.is_common() && self.database(site.database).whole_in().is_some();
+        reads.extend(is_whole.then(|| Home::watch(site.database, since)));
         let write = |member: &NodeId| {
             let guard = guards.get(member).copied().unwrap_or_default() + 1;
             Write { key: key_of(site, *member), value: Some(guard.to_be_bytes().to_vec().into()) }

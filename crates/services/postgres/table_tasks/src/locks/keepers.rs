@@ -7,8 +7,8 @@
 use super::lock_leader::{Leading, lead};
 use crate::limits::{LEAD_INTERVAL, LOCKS_LEVEL};
 use crate::{Tables, lock};
-use clocks::Term;
-use sql_transactions::{LockAnswer, LockSite};
+use clocks::{GroupId, Term};
+use sql_transactions::{LockAnswer, LockSite, SiteId};
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::sync::{Arc, Mutex};
@@ -20,8 +20,7 @@ pub(crate) struct Keepers(Mutex<State>);
 
 #[derive(Default)]
 struct State {
-    /// By [`LockSite::database`].
-    all: BTreeMap<u32, Keeper>,
+    all: BTreeMap<SiteId, Keeper>,
     /// How many have begun.
     count: u32,
     /// Those that have no task yet.
@@ -50,7 +49,7 @@ impl State {
     fn add(&mut self, site: LockSite, term: Term) -> KeeperName {
         self.count = self.count.wrapping_add(1);
         let name = KeeperName { site, term, number: self.count };
-        self.all.insert(site.database, Keeper { name, leading: None });
+        self.all.insert(site.id(), Keeper { name, leading: None });
         name
     }
 }
@@ -59,21 +58,33 @@ impl Keepers {
     /// Has a keeper give locks from now on, unless it was ended.
     pub(super) fn open(&self, name: KeeperName, leading: Leading) {
         let mut state = lock(&self.0);
-        let keeper = state.all.get_mut(&name.site.database).filter(|keeper| keeper.name == name);
+        let keeper = state.all.get_mut(&name.site.id()).filter(|keeper| keeper.name == name);
         keeper.into_iter().zip([leading]).for_each(|(keeper, it)| keeper.leading = Some(it));
     }
 
     pub(super) fn has(&self, name: KeeperName) -> bool {
-        lock(&self.0).all.get(&name.site.database).is_some_and(|keeper| keeper.name == name)
+        lock(&self.0).all.get(&name.site.id()).is_some_and(|keeper| keeper.name == name)
     }
 
     pub(crate) fn end(&self, database: u32) {
-        lock(&self.0).all.remove(&database);
+        lock(&self.0).all.retain(|(own, _), _| *own != database);
     }
 
-    /// Ends the keeper that a database had at an earlier home.
-    pub(crate) fn end_others(&self, site: LockSite) {
-        lock(&self.0).all.retain(|database, it| *database != site.database || it.name.site == site);
+    /// Ends the keepers that a database had in earlier epochs.
+    pub(crate) fn end_earlier(&self, site: LockSite) {
+        let is_earlier = |own: LockSite| own.database == site.database && own.epoch < site.epoch;
+        lock(&self.0).all.retain(|_, keeper| !is_earlier(keeper.name.site));
+    }
+
+    /// Which sessions wait for which at each keeper, with the keeper's group.
+    pub(super) fn waits(&self) -> Vec<(u64, u64, Option<GroupId>)> {
+        let state = lock(&self.0);
+        let open = state.all.values().filter_map(|keeper| keeper.leading.as_ref());
+        let waits = |it: &Leading| {
+            let group = Some(it.name.site.group);
+            it.locks.waits().into_iter().map(move |(waiter, holder)| (waiter, holder, group))
+        };
+        open.flat_map(waits).collect()
     }
 }
 
@@ -134,14 +145,14 @@ impl Tables {
             return Err(LockAnswer::Elsewhere(host.leader(site.group)));
         };
         let is_meant = |keeper: &&mut Keeper| (keeper.name.site, keeper.name.term) == (site, term);
-        if let Some(keeper) = lock(&self.keepers.0).all.get_mut(&site.database).filter(is_meant) {
+        if let Some(keeper) = lock(&self.keepers.0).all.get_mut(&site.id()).filter(is_meant) {
             return keeper.leading.as_mut().map(work).ok_or(LockAnswer::Later);
         }
         if !self.locks.is_current(site) {
             return Err(LockAnswer::Elsewhere(None));
         }
         let mut state = lock(&self.keepers.0);
-        if !site.is_common() && state.all.get_mut(&site.database).filter(is_meant).is_none() {
+        if !site.is_common() && state.all.get_mut(&site.id()).filter(is_meant).is_none() {
             let name = state.add(site, term);
             state.wanted.push(name);
             state.starter.take().into_iter().for_each(Waker::wake);
@@ -158,7 +169,7 @@ impl Tables {
     ) -> Option<T> {
         (host.leads(name.site.group) == Some(name.term)).then_some(())?;
         let mut state = lock(&self.keepers.0);
-        let keeper = state.all.get_mut(&name.site.database).filter(|keeper| keeper.name == name)?;
+        let keeper = state.all.get_mut(&name.site.id()).filter(|keeper| keeper.name == name)?;
         keeper.leading.as_mut().map(work)
     }
 }

@@ -15,18 +15,17 @@ use crate::locks::guards::Guards;
 use crate::locks::keepers::KeeperName;
 use crate::locks::lock_recalls::Recalls;
 use crate::locks::{call_about, call_member};
-use crate::snapshots::Own;
 use crate::waiting::remote_changes;
-use crate::{CaughtUp, LocalGroup, Tables};
+use crate::{LocalGroup, Tables};
 use bytes::Bytes;
-use clocks::{LogIndex, Monotonic, NodeId, Term};
+use clocks::{GroupId, LogIndex, Monotonic, NodeId, Term};
 use mutants::{Bug, planted};
 use sql_rows::Timestamp;
 use sql_rows::limits::LOCK_MARKS_LEVEL;
 use sql_transactions::{
     Admission, Delegations, FreedLocks, Given, GivenEnd, Grant, GrantTime, LockAnswer, LockAsk,
-    LockCall, LockKeeper, LockName, LockSite, Locked, OpenChanges, Route, Scope, SessionReport,
-    WaitPolicy, Wakes, WantedLock,
+    LockCall, LockKeeper, LockLayout, LockName, LockSite, Locked, OpenChanges, Route, Routes,
+    Scope, SessionReport, WaitPolicy, Wakes, WantedLock,
 };
 use std::collections::BTreeMap;
 use std::future::poll_fn;
@@ -139,9 +138,11 @@ pub(super) async fn lead(
     let members = members.map_err(|error| error.to_string())?.into_iter().map(|member| member.id);
     let mut delegations = Delegations::new(members.clone()).after_keepers(number);
     let give_up = host.now().after(LOCK_CALL);
+    let layout = tables.locks.layout(site.database).filter(|layout| layout.has(site));
     let ask = async |member| {
         let guard = guards.get(&member).copied().unwrap_or_default();
-        (member, report_of(&**host, (member, guard), (name, true), give_up).await.ok())
+        let whole = Some(layout.as_deref());
+        (member, report_of(&**host, (member, guard), (name, whole), give_up).await.ok())
     };
     let reports = all(members.map(ask)).await;
     let silent = reports.iter().filter(|(_, report)| report.is_none());
@@ -186,13 +187,15 @@ pub(super) async fn lead(
 }
 
 /// What the sessions of a member have. It is asked until that time, and a few times if it refuses.
+/// A new keeper asks for all their locks, and sends its layout.
 async fn report_of(
     host: &dyn Host,
     (member, guard): (NodeId, u64),
-    (KeeperName { site, term, .. }, is_whole): (KeeperName, bool),
+    (KeeperName { site, term, .. }, whole): (KeeperName, Option<Option<&LockLayout>>),
     give_up: Monotonic,
 ) -> Result<Vec<SessionReport>, Reach> {
-    let (call, mut reach) = (LockCall::Report { term, guard, is_whole }, Reach::new(host.now()));
+    let call = LockCall::Report { term, guard, is_whole: whole.is_some() };
+    let (site, mut reach) = ((site, whole.flatten()), Reach::new(host.now()));
     loop {
         let called = host.now();
         if let Some(LockAnswer::Report(report)) = call_about(host, site, member, &call).await {
@@ -238,7 +241,7 @@ impl Tables {
         heard.retain(|member, _| members.iter().any(|(known, _)| known == member));
         let ask = async |(member, guard)| {
             let now = host.now();
-            (member, report_of(&**host, (member, guard), (name, false), now).await)
+            (member, report_of(&**host, (member, guard), (name, None), now).await)
         };
         let (mut wakes, mut silent) = (Wakes::new(), Vec::new());
         for (member, report) in all(members.into_iter().map(ask)).await {
@@ -474,13 +477,14 @@ impl Tables {
                 return Some(Changes { changed: changed.collect(), index: Some(index), granted });
             }
         }
-        Box::pin(self.changed_in_any_group(host, keys)).await
+        Box::pin(self.changed_elsewhere(host, keys)).await
     }
 
-    async fn changed_in_any_group(&self, host: &dyn Host, keys: &[&Bytes]) -> Option<Changes> {
-        host.within(LOCK_CALL, self.catch_up_with_routes(host)).await?.ok()?;
-        let routes = self.routes()?;
-        let remote = remote_changes(host, &routes, keys.iter().filter_map(|key| row_of(key))).await;
+    /// For rows that have moved ahead of their locks, and for all moved rows below feature level 8.
+    async fn changed_elsewhere(&self, host: &dyn Host, keys: &[&Bytes]) -> Option<Changes> {
+        let rows: Vec<&[u8]> = keys.iter().filter_map(|key| row_of(key)).collect();
+        let routes = host.within(LOCK_CALL, self.catch_up_with_rows(host, &rows)).await??;
+        let remote = remote_changes(host, &routes, rows.into_iter()).await;
         let (mut readers, mut granted) = (BTreeMap::new(), GrantTime::default());
         let mut changed = |key: &[u8]| {
             if let Some(changed) = remote.get(key) {
@@ -502,17 +506,25 @@ impl Tables {
         Some(Changes { changed, index: None, granted })
     }
 
-    /// As `look_again`, with the readers that all tasks share.
-    async fn catch_up_with_routes(&self, host: &dyn Host) -> Result<(), String> {
-        let CaughtUp { missing, first } = self.catch_up(host).await?;
-        if self.routes().is_some() && self.has_remote(&*host.engine()) {
-            // Old routes cost a conflict at most, and opening remote groups a round trip.
-            return Ok(());
+    /// Has this member catch up with the groups of these rows. Returns where the rows are.
+    async fn catch_up_with_rows(&self, host: &dyn Host, rows: &[&[u8]]) -> Option<Arc<Routes>> {
+        if let Some(known) = self.routes.known() {
+            let routes: Vec<Route> = rows.iter().map(|row| known.routes.of(row)).collect();
+            let has_rows = |(group, _): &&(GroupId, u32)| routes.contains(&Route::In(*group));
+            let used: Vec<(GroupId, u32)> = known.places.iter().filter(has_rows).copied().collect();
+            let is_current = async |(group, places): (GroupId, u32)| {
+                let is_heard = self.is_silent(group) || host.barrier(group).await.is_ok();
+                // Old routes cost a conflict at most, and opening a remote group a round trip.
+                is_heard && self.newest_head(host, group).is_none_or(|it| it.1.places() == places)
+            };
+            if routes.iter().all(|route| matches!(route, Route::In(_)))
+                && !all(used.into_iter().map(is_current)).await.contains(&false)
+            {
+                return Some(Arc::clone(&known.routes));
+            }
         }
-        match self.open_beside(host, first, &missing, Own::Shared).await {
-            Ok(_) => Ok(()),
-            Err(_) => Box::pin(self.look_again(host)).await,
-        }
+        Box::pin(self.look_again(host)).await.ok()?;
+        self.routes()
     }
 
     /// Frees locks, if this member keeps them.

@@ -82,7 +82,7 @@ impl Tables {
             let (call, called) =
                 (LockCall::Recall { term: name.term, guard, recall: recall.clone() }, host.now());
             if let Some(LockAnswer::HandedOver(handover)) =
-                call_about(&*host, name.site, member, &call).await
+                call_about(&*host, (name.site, None), member, &call).await
             {
                 let take_over =
                     |leading: &mut Leading| leading.take_over(member, &recall, &handover);

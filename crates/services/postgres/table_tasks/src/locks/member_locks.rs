@@ -1,6 +1,6 @@
 //! Member Locks: the locks that keepers have given to the sessions of this member.
 //!
-//! A session's locks belong to the keeper of its database, or to the common one while the database
+//! A session's locks belong to the keepers of its database, or to the common one while the database
 //! has no home. When a database gets another keeper, that one asks all members for their locks, as
 //! after an election. Invariant: once a member has answered a keeper, it accepts no lock from an
 //! earlier one, which is one of an earlier epoch or of an earlier term.
@@ -8,14 +8,16 @@
 use super::{LockOwners, LockWish, has_room};
 use crate::limits::LOCK_BYTES_MAX;
 use crate::lock;
+use crate::shared_calls::SharedCalls;
 use bytes::Bytes;
 use clocks::{GroupId, NodeId, Term};
 use mutants::{Bug, planted};
 use sql_transactions::{
-    FreedLocks, Given, GivenEnd, Handover, LockAnswer, LockMode, LockName, LockSite, Scope,
-    SessionLock, SessionReport, WaitPolicy, WantedLock, is_advisory,
+    FreedLocks, Given, GivenEnd, Handover, KeeperRole, LockAnswer, LockLayout, LockMode, LockName,
+    LockSite, Scope, SessionLock, SessionReport, SiteId, WaitGraph, WaitPolicy, WaitingSession,
+    WantedLock, is_advisory,
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::poll_fn;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
@@ -31,6 +33,7 @@ pub(crate) struct MemberLocks {
     pub(super) level_stale_at: AtomicU64,
     /// Who led each group when this member asked last, if that is not known otherwise.
     pub(super) leaders: Mutex<BTreeMap<GroupId, Option<NodeId>>>,
+    pub(super) wait_calls: Arc<SharedCalls<(), Arc<WaitGraph>>>,
 }
 
 #[derive(Default)]
@@ -39,22 +42,21 @@ struct State {
     /// Of all open sessions, with or without locks.
     databases: BTreeMap<u64, u32>,
     /// The keepers of the databases that have homes.
-    sites: BTreeMap<u32, LockSite>,
+    layouts: BTreeMap<u32, Arc<LockLayout>>,
     /// Of all keys.
     bytes: usize,
     /// For each site: the last term whose leader was told all locks.
-    reported: BTreeMap<u32, Term>,
+    reported: BTreeMap<SiteId, Term>,
     to_free: Vec<Unlock>,
     freeing: Option<Waker>,
     /// For each site with a call under way: the sessions that wait for it.
-    told: BTreeMap<u32, Vec<u64>>,
+    told: BTreeMap<SiteId, Vec<u64>>,
     /// Sessions that go on once the keeper knows which of their locks are free.
     expecting: BTreeMap<u64, Waker>,
 }
 
 struct Unlock {
-    /// See [`LockSite::database`].
-    site: u32,
+    site: SiteId,
     freed: FreedLocks,
     /// The keeper has a notice, and finds by itself that these locks are free.
     is_announced: bool,
@@ -64,6 +66,8 @@ struct Unlock {
 struct OwnLocks {
     is_asking: bool,
     waits_for: Option<WantedLock>,
+    /// Where and since when, while it waits.
+    wait: Option<(SiteId, WaitingSession)>,
     guard: u64,
     /// The turn of its commit notice, while the keeper has heard nothing later of the session.
     announced: Option<u64>,
@@ -71,26 +75,42 @@ struct OwnLocks {
     keys: BTreeMap<Bytes, bool>,
 }
 
+const COMMON: SiteId = (LockSite::COMMON, None);
+
+/// The keepers of a lock, each once.
+fn sites_of(LockLayout { main, ranges }: &LockLayout, key: &[u8]) -> BTreeSet<SiteId> {
+    ranges.keepers(key).map(|group| (main.database, group)).collect()
+}
+
 impl State {
-    /// See [`LockSite::database`].
-    fn site_of(&self, session: u64) -> u32 {
-        if self.sites.is_empty() {
-            return LockSite::COMMON;
+    /// `None` stands for the common keeper.
+    fn layout_of(&self, session: u64) -> Option<&Arc<LockLayout>> {
+        if self.layouts.is_empty() {
+            return None;
         }
-        let database = self.databases.get(&session).filter(|it| self.sites.contains_key(it));
-        database.copied().unwrap_or(LockSite::COMMON)
+        self.layouts.get(self.databases.get(&session)?)
     }
 
-    fn site(&self, database: u32, first: GroupId) -> LockSite {
-        self.sites.get(&database).copied().unwrap_or(LockSite::common(first))
+    /// See [`LockSite::database`].
+    fn site_of(&self, session: u64) -> u32 {
+        self.layout_of(session).map_or(LockSite::COMMON, |layout| layout.main.database)
+    }
+
+    /// The ranges of its database, if that has several keepers.
+    fn split_of(&self, session: u64) -> Option<Arc<LockLayout>> {
+        self.layout_of(session).filter(|layout| !layout.ranges.is_empty()).cloned()
+    }
+
+    fn site(&self, (database, group): SiteId, first: GroupId) -> LockSite {
+        self.layouts.get(&database).map_or(LockSite::common(first), |layout| layout.site(group))
     }
 
     fn is_current(&self, site: LockSite) -> bool {
-        site.is_common() || self.sites.get(&site.database) == Some(&site)
+        site.is_common() || self.layouts.get(&site.database).is_some_and(|layout| layout.has(site))
     }
 
     fn is_last_keeper(&self, site: LockSite, term: Term) -> bool {
-        self.is_current(site) && self.reported.get(&site.database).is_none_or(|last| term >= *last)
+        self.is_current(site) && self.reported.get(&site.id()).is_none_or(|last| term >= *last)
     }
 
     fn is_freeing(&self, session: u64) -> bool {
@@ -140,16 +160,16 @@ impl MemberLocks {
         lock(&self.state).databases.remove(&session);
     }
 
-    /// Has the locks of a database go to this keeper. False: it is known, or a later one is.
-    pub(crate) fn adopt(&self, site: LockSite) -> bool {
-        let mut waiting = Vec::new();
+    /// Has the locks of a database go to these keepers. False: they are known, or later ones are.
+    pub(crate) fn adopt(&self, layout: LockLayout) -> bool {
+        let (site, layout, mut waiting) = (layout.main, Arc::new(layout), Vec::new());
         {
-            let State { sessions, databases, sites, reported, .. } = &mut *lock(&self.state);
-            if sites.get(&site.database).is_some_and(|known| known.epoch >= site.epoch) {
+            let State { sessions, databases, layouts, reported, .. } = &mut *lock(&self.state);
+            if layouts.get(&site.database).is_some_and(|known| known.main.epoch >= site.epoch) {
                 return false;
             }
-            let was_common = sites.insert(site.database, site).is_none();
-            reported.remove(&site.database);
+            let was_common = layouts.insert(site.database, Arc::clone(&layout)).is_none();
+            reported.retain(|(database, _), _| *database != site.database);
             let is_own = |session: &u64| databases.get(session) == Some(&site.database);
             for (session, own) in sessions.iter_mut().filter(|(session, _)| is_own(session)) {
                 // The guards of a database begin at zero, and outlast its moves.
@@ -158,7 +178,7 @@ impl MemberLocks {
             }
         }
         if let Some(owners) = self.owners.get() {
-            owners.follow_site(site);
+            owners.follow_layout(&layout);
             waiting.into_iter().for_each(|session| owners.wake(session));
         }
         true
@@ -168,15 +188,32 @@ impl MemberLocks {
     pub(crate) fn forget(&self, database: u32) {
         {
             let state = &mut *lock(&self.state);
-            state.sites.remove(&database);
-            state.reported.remove(&database);
+            state.layouts.remove(&database);
+            state.reported.retain(|(own, _), _| *own != database);
         }
         self.owners.get().into_iter().for_each(|owners| owners.forget_site(database));
     }
 
-    /// The keeper of a database, or the common one.
-    pub(super) fn site(&self, database: u32, first: GroupId) -> LockSite {
-        lock(&self.state).site(database, first)
+    /// The keeper with this name, or the common one. `None`: it keeps no rows any more.
+    pub(super) fn site(&self, id: SiteId, first: GroupId) -> Option<LockSite> {
+        let state = lock(&self.state);
+        let has_rows = |group| state.layouts.get(&id.0).is_some_and(|it| it.ranges.has(group));
+        id.1.is_none_or(has_rows).then(|| state.site(id, first))
+    }
+
+    pub(super) fn layout(&self, database: u32) -> Option<Arc<LockLayout>> {
+        lock(&self.state).layouts.get(&database).cloned()
+    }
+
+    pub(super) fn layout_of(&self, session: u64) -> Option<Arc<LockLayout>> {
+        lock(&self.state).layout_of(session).cloned()
+    }
+
+    /// The sessions that wait at a keeper.
+    pub(super) fn waiting(&self) -> BTreeMap<u64, WaitingSession> {
+        let sessions = &lock(&self.state).sessions;
+        let waiting = sessions.iter().filter(|(_, own)| own.waits_for.is_some());
+        waiting.filter_map(|(session, own)| Some((*session, own.wait?.1))).collect()
     }
 
     /// Whether this member knows of no later keeper for the site's database.
@@ -201,8 +238,10 @@ impl MemberLocks {
             return LockAnswer::Elsewhere(None);
         }
         if is_whole && state.is_current(site) {
-            state.reported.insert(site.database, term);
+            state.reported.insert(site.id(), term);
         }
+        let layout = state.layouts.get(&site.database).filter(|layout| layout.has(site));
+        let is_there = |key| layout.is_none_or(|it| it.ranges.is_kept_by(key, site.id().1));
         let mut reports = Vec::new();
         for (session, own) in &state.sessions {
             let own_site = state.site_of(*session);
@@ -215,6 +254,7 @@ impl MemberLocks {
             if own_site == site.database || site.is_common() {
                 let locks =
                     own.keys.iter().filter(|_| is_whole && (own.guard >= guard || !is_kept));
+                let locks = locks.filter(|(key, _)| is_there(key));
                 let locks = locks.map(|(key, is_exclusive)| (key.clone(), *is_exclusive)).collect();
                 reports.push(SessionReport { session: *session, locks });
             }
@@ -295,7 +335,10 @@ impl MemberLocks {
 impl MemberLocks {
     /// See [`Tables::unlock`](crate::Tables::unlock).
     pub(super) fn unlock(&self, session: u64, keys: &[Bytes]) {
-        let state = &mut *lock(&self.state);
+        self.unlock_in(&mut lock(&self.state), session, keys);
+    }
+
+    fn unlock_in(&self, state: &mut State, session: u64, keys: &[Bytes]) {
         let Some(own) = state.sessions.get_mut(&session) else { return };
         let mut freed: Vec<Bytes> =
             keys.iter().filter(|key| own.keys.remove(*key).is_some()).cloned().collect();
@@ -305,14 +348,28 @@ impl MemberLocks {
         let names = wanted.iter().flat_map(WantedLock::names);
         freed.extend(names.filter(|name| !own.keys.contains_key(name)));
         if !freed.is_empty() || wanted.is_some() {
-            self.free_later(state, session, freed);
+            self.free_later(state, session, freed, wanted.as_slice());
         }
         state.forget_if_idle(session);
     }
 
-    /// Must be called whenever the keeper may have more than this member knows.
-    fn free_later(&self, state: &mut State, session: u64, keys: Vec<Bytes>) {
-        let (turn, site) = (self.next_turn(), state.site_of(session));
+    /// Must be called whenever a keeper may have more than this member knows. The session waits for
+    /// none of the `wanted` locks any more.
+    fn free_later(&self, state: &mut State, session: u64, keys: Vec<Bytes>, wanted: &[WantedLock]) {
+        let Some(layout) = state.split_of(session) else {
+            return self.free_at(state, ((state.site_of(session), None), session), keys);
+        };
+        let sites = |key: &Bytes| sites_of(&layout, key);
+        let waited = wanted.iter().flat_map(|lock| sites(&lock.key));
+        let mut by_site: BTreeMap<_, _> = waited.map(|site| (site, Vec::new())).collect();
+        for key in keys {
+            sites(&key).into_iter().for_each(|it| by_site.entry(it).or_default().push(key.clone()));
+        }
+        by_site.into_iter().for_each(|(site, keys)| self.free_at(state, (site, session), keys));
+    }
+
+    fn free_at(&self, state: &mut State, (site, session): (SiteId, u64), keys: Vec<Bytes>) {
+        let turn = self.next_turn();
         state.sessions.entry(session).and_modify(|own| own.announced = None);
         let same = |one: &&mut Unlock| {
             one.site == site && one.freed.session == session && one.freed.keys == keys
@@ -342,8 +399,9 @@ impl MemberLocks {
         mut rows: impl Iterator<Item = &'a Bytes>,
     ) -> Option<(LockSite, FreedLocks, Bytes)> {
         let state = &mut *lock(&self.state);
-        let site = state.site(state.site_of(session), first);
-        let own = state.sessions.get_mut(&session).filter(|_| site.group == first)?;
+        let site = state.site((state.site_of(session), None), first);
+        let is_only = site.group == first && site.role == KeeperRole::Only;
+        let own = state.sessions.get_mut(&session).filter(|_| is_only)?;
         let keys: Vec<Bytes> =
             own.keys.keys().filter(|key| Scope::of(key).is_some()).cloned().collect();
         let is_held = |row: &&Bytes| own.keys.get(*row) == Some(&true) && Scope::of(row).is_some();
@@ -363,13 +421,13 @@ impl MemberLocks {
         freed.keys.retain(|key| own.keys.remove(key).is_some());
         state.bytes -= freed.keys.iter().map(Bytes::len).sum::<usize>();
         freed.turn = self.next_turn();
-        state.to_free.push(Unlock { site: site.database, freed, is_announced: true });
+        state.to_free.push(Unlock { site: site.id(), freed, is_announced: true });
         state.wake_freeing();
         state.forget_if_idle(session);
     }
 
     /// The content of the next call to a site that has none under way.
-    pub(super) async fn next_freed(&self) -> (u32, Vec<FreedLocks>) {
+    pub(super) async fn next_freed(&self) -> (SiteId, Vec<FreedLocks>) {
         poll_fn(|context| {
             let State { to_free, freeing, told, .. } = &mut *lock(&self.state);
             let mut sites = to_free.iter().map(|unlock| unlock.site);
@@ -392,7 +450,7 @@ impl MemberLocks {
         .await
     }
 
-    pub(super) fn end_telling(&self, site: u32) {
+    pub(super) fn end_telling(&self, site: SiteId) {
         let state = &mut *lock(&self.state);
         state.told.remove(&site);
         std::mem::take(&mut state.expecting).into_values().for_each(Waker::wake);
@@ -401,7 +459,7 @@ impl MemberLocks {
     /// For a task that follows one which was dropped during its calls.
     pub(super) fn end_all_telling(&self) {
         lock(&self.state).told.clear();
-        self.end_telling(LockSite::COMMON);
+        self.end_telling(COMMON);
     }
 
     /// See [`Tables::freed`](crate::Tables::freed).
@@ -423,45 +481,80 @@ impl MemberLocks {
     }
 }
 
-/// A question to a keeper. If it is dropped without an answer, all that it may have given is freed.
+/// A question to the keepers of a wish's first locks. If it is dropped without an answer, all that
+/// they may have given is freed.
 pub(super) struct Asking<'a> {
     locks: &'a MemberLocks,
-    wish: &'a LockWish,
+    session: u64,
+    pub(super) wanted: &'a [WantedLock],
+    /// In the order in which they are asked. There are several only for one set of rows.
+    pub(super) sites: Vec<LockSite>,
     is_answered: bool,
 }
 
 impl<'a> Asking<'a> {
-    /// Also returns the keeper to ask.
-    pub(super) fn begin(
-        locks: &'a MemberLocks,
-        wish: &'a LockWish,
-        first: GroupId,
-    ) -> (Asking<'a>, LockSite) {
-        let state = &mut *lock(&locks.state);
-        state.sessions.entry(wish.session).or_default().is_asking = true;
-        (Asking { locks, wish, is_answered: false }, state.site(state.site_of(wish.session), first))
+    /// Takes the first locks of the wish, as far as the same keeper has them.
+    pub(super) fn begin(locks: &'a MemberLocks, wish: &'a LockWish, first: GroupId) -> Asking<'a> {
+        let (state, session) = (&mut *lock(&locks.state), wish.session);
+        let (mut wanted, mut ids) = (&wish.locks[..], vec![(state.site_of(session), None)]);
+        if let (Some(layout), Some(head)) = (state.split_of(session), wish.locks.first()) {
+            let sites = |lock: &WantedLock| sites_of(&layout, &lock.key);
+            let own = sites(head);
+            let is_same = |lock: &&WantedLock| own.len() == 1 && sites(lock) == own;
+            wanted = &wanted[..1 + wanted[1..].iter().take_while(is_same).count()];
+            // A keeper ends a session's last wait with its next request, but only its own.
+            let waits = state.sessions.get(&session).and_then(|it| it.waits_for.as_ref());
+            if waits.is_some_and(|it| it != head && (own.len() > 1 || sites(it) != own)) {
+                locks.unlock_in(state, session, &[]);
+            }
+            ids = own.into_iter().collect();
+        }
+        state.sessions.entry(session).or_default().is_asking = true;
+        let sites = ids.into_iter().map(|id| state.site(id, first)).collect();
+        Asking { locks, session, wanted, sites, is_answered: false }
     }
 
-    /// Notes what the keeper has given. False: a later one does not know it.
-    pub(super) fn note(mut self, site: LockSite, given: &Given) -> bool {
-        let (state, session) = (&mut *lock(&self.locks.state), self.wish.session);
-        if state.site_of(session) != site.database || !state.is_last_keeper(site, given.term) {
+    /// Whether no later keeper has asked for this member's locks. It would not know these.
+    pub(super) fn accepts(&self, site: LockSite, given: &Given) -> bool {
+        self.accepts_in(&lock(&self.locks.state), site, given)
+    }
+
+    fn accepts_in(&self, state: &State, site: LockSite, given: &Given) -> bool {
+        state.site_of(self.session) == site.database && state.is_last_keeper(site, given.term)
+    }
+
+    /// Notes what the last keeper has given, unless it is not [accepted](Asking::accepts).
+    pub(super) fn note(
+        mut self,
+        (site, given): (LockSite, &Given),
+        wait_policy: WaitPolicy,
+        wall_ms: u64,
+    ) -> bool {
+        let (state, session) = (&mut *lock(&self.locks.state), self.session);
+        if !self.accepts_in(state, site, given) {
             return false;
         }
-        self.is_answered = true;
-        let own = self.locks.guarded(&mut state.sessions, session, given.guard);
-        (own.is_asking, own.waits_for) = (false, None);
+        let own = match site.role {
+            KeeperRole::Rows => state.sessions.entry(session).or_default(),
+            _ => self.locks.guarded(&mut state.sessions, session, given.guard),
+        };
+        let waited_for = own.waits_for.take();
+        own.is_asking = false;
         for (place, _) in &given.taken {
-            let lock = self.wish.locks.get(*place as usize);
+            let lock = self.wanted.get(*place as usize);
             let Some(lock) = lock.filter(|lock| lock.mode != LockMode::WaitOnly) else { continue };
             let add = |name| own.add(name, lock.mode.is_exclusive());
             state.bytes += lock.names().map(add).sum::<usize>();
         }
-        if let GivenEnd::Held(place) = given.end
-            && self.wish.wait_policy == WaitPolicy::Waits
-        {
-            own.waits_for = self.wish.locks.get(place as usize).cloned();
+        if let (GivenEnd::Held(place), WaitPolicy::Waits) = (given.end, wait_policy) {
+            own.waits_for = self.wanted.get(place as usize).cloned();
+            if own.waits_for != waited_for || own.wait.is_none_or(|(at, _)| at != site.id()) {
+                own.wait = Some((site.id(), WaitingSession { group: site.group, since: wall_ms }));
+            }
         }
+        // The earlier keepers of a set that it neither has nor waits for have to take it back.
+        self.is_answered =
+            self.sites.len() == 1 || own.waits_for.is_some() || !given.taken.is_empty();
         state.forget_if_idle(session);
         true
     }
@@ -473,11 +566,11 @@ impl Drop for Asking<'_> {
             return;
         }
         let state = &mut *lock(&self.locks.state);
-        let own = state.sessions.entry(self.wish.session).or_default();
+        let own = state.sessions.entry(self.session).or_default();
         own.is_asking = false;
         let is_new = |key: &Bytes| !own.keys.contains_key(key);
-        let keys = self.wish.locks.iter().flat_map(WantedLock::names).filter(is_new).collect();
-        self.locks.free_later(state, self.wish.session, keys);
-        state.forget_if_idle(self.wish.session);
+        let keys = self.wanted.iter().flat_map(WantedLock::names).filter(is_new).collect();
+        self.locks.free_later(state, self.session, keys, self.wanted);
+        state.forget_if_idle(self.session);
     }
 }

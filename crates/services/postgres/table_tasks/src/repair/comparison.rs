@@ -9,7 +9,7 @@ use super::plan::{Assignment, Plan};
 use super::{RepairOptions, TornTransactions};
 use crate::DatabaseCatalog;
 use crate::recovery::ABANDONED;
-use crate::silent_groups::COMMITS_UNHEARD_MAX;
+use crate::sharding::shard_moves::leap;
 use bytes::Bytes;
 use clocks::GroupId;
 use mutants::{Bug, planted};
@@ -22,8 +22,8 @@ use std::sync::Arc;
 use store::Engine;
 use store::StoreFailure;
 
-/// More than the lost end of a log has added to a clock, with its leaps over silent groups.
-const TIMESTAMPS_SKIPPED: u64 = COMMITS_UNHEARD_MAX << 8;
+/// The lost end of a log has added less to a clock than so many leaps.
+const LEAPS_SKIPPED: u64 = 1 << 8;
 
 /// What one group says about some rows.
 struct Claim {
@@ -59,8 +59,9 @@ pub(super) fn plan(
     let mut pieces = pieces(groups)?;
     pieces.retain(|piece| piece.claims[0].to.is_none_or(|to| !options.lost.contains(&to)));
     let tails = tails(groups, &pieces)?;
+    let leap = leap(groups.iter().map(|(_, reader)| reader.feature_level()).max().unwrap_or(0));
     let lacks_move = |tail: &LostTail| {
-        !planted(Bug::LostMoveIgnored) && pieces.iter().any(|piece| piece.has_moved_in(tail))
+        !planted(Bug::LostMoveIgnored) && pieces.iter().any(|piece| piece.has_moved_in(tail, leap))
     };
     let torn: Vec<_> = tails.iter().filter(|tail| tail.is_torn || lacks_move(tail)).collect();
     let begun = earlier.until.filter(|_| !earlier.is_applied);
@@ -100,7 +101,7 @@ pub(super) fn plan(
     let definitions_until =
         torn.iter().find(|tail| tail.group == *first).map(|it| it.complete_until);
     Ok(Plan {
-        at: Timestamp(clock.0 + TIMESTAMPS_SKIPPED),
+        at: Timestamp(clock.0 + LEAPS_SKIPPED * leap),
         fences: fences.collect(),
         groups: used,
         until,
@@ -233,11 +234,11 @@ impl Piece {
     ///
     /// Later moves overwrite the traces of earlier ones, so each move counts. The exception is one
     /// that two groups confirm, and that has followed the leap over a silent group.
-    fn has_moved_in(&self, tail: &LostTail) -> bool {
+    fn has_moved_in(&self, tail: &LostTail, leap: u64) -> bool {
         let is_own = |claim: &Claim| claim.group == tail.group;
         let is_unrelated = |claim: &Claim| {
             let mut others = self.claims.iter().filter(|other| other.group != claim.group);
-            claim.since.0 >= tail.complete_until.0 + COMMITS_UNHEARD_MAX
+            claim.since.0 >= tail.complete_until.0 + leap
                 && (claim.to.is_some()
                     || others.any(|other| other.since == claim.since && !is_own(other)))
         };

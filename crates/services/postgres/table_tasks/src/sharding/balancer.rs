@@ -1,12 +1,11 @@
 //! Balancer: moves rows to other groups when some members keep much more than others.
 //!
-//! It works at the leader of the first group. Load is no reason to move single tables: a statement
-//! of a spread database asks all groups for their clocks, which makes the busiest node busier.
-//! Not here: which rows move (`size_balancer`), and moves of whole databases (`homes`).
+//! It works at the leader of the first group. Load is no reason to move single tables: transactions
+//! over several groups make the busiest node busier. Not here: which rows move (`size_balancer`),
+//! and moves and splits of databases by load (`homes`).
 
 use crate::Tables;
-use crate::limits::BUSY_NODE;
-use crate::limits::SPREAD_INTERVAL;
+use crate::limits::{BUSY_NODE, SAMPLED_CHANGES, SPREAD_INTERVAL};
 use crate::settlement::LastWaitReason;
 use crate::sharding::shard_moves::older_members;
 use crate::sharding::size_balancer::SizeBalancer;
@@ -49,9 +48,6 @@ pub type Family = BTreeSet<u32>;
 
 /// Knows which storages belong together.
 pub type Families = fn(Arc<dyn RowSnapshot>) -> Option<Vec<Family>>;
-
-/// Rows whose changes are looked at.
-const SAMPLE: usize = 10_000;
 
 /// One group, as it was at one moment.
 pub(crate) struct Seen {
@@ -124,7 +120,8 @@ impl Balancer {
     }
 
     pub(crate) async fn last_changes(&self, group: GroupId) -> Result<Vec<Changed>, String> {
-        read(&*self.host, move |engine| Reader::open(engine, group)?.last_changes(SAMPLE)).await
+        read(&*self.host, move |engine| Reader::open(engine, group)?.last_changes(SAMPLED_CHANGES))
+            .await
     }
 
     /// The number of members. There is up to one group with tables for each.

@@ -1,12 +1,13 @@
 //! Shard Moves: has rows moved to another group (`sql_transactions`, shard mover).
 
 use crate::limits::{CLUSTER_TIMEOUT, OPENING_INTERVAL, RETRY_INTERVAL};
+use crate::snapshots::Snapshots;
 use crate::waiting;
 use crate::{Tables, found_groups, unread};
 use clocks::GroupId;
-use sql_rows::limits::MOVES_LEVEL;
+use sql_rows::limits::{MOVES_LEVEL, STAMPS_LEVEL};
 use sql_rows::{Command, ShardCommand};
-use sql_rows::{Reader, Span};
+use sql_rows::{Reader, Span, Timestamp};
 use sql_transactions::{Action, Route, Routes, ShardMover};
 use std::collections::BTreeSet;
 use std::future::ready;
@@ -73,7 +74,9 @@ impl Tables {
     ) -> Result<(), NotMoved> {
         let missing = self.catch_up(host).await?.missing;
         let opened = self.open_soon(host, &missing).await;
-        let routes = opened.map_err(|error| error.to_string())?.routes;
+        let Snapshots { routes, readers, .. } = opened.map_err(|error| error.to_string())?;
+        let leaps = readers.into_iter().map(|(_, it)| it.clock().0 + leap(it.feature_level()));
+        let after_leap = leaps.max().filter(|_| !missing.is_empty()).map(Timestamp);
         let to = match to {
             Some(number) => group_numbered(host, number).await?,
             None => another(host, &routes, spans).await?,
@@ -83,7 +86,13 @@ impl Tables {
             for (piece, route) in routes.cut(span) {
                 match route {
                     Route::In(from) if from == to => {}
-                    Route::In(from) => self.move_span(host, piece, [from, to], permit).await?,
+                    Route::In(from) => {
+                        if let Some(clock) = after_leap {
+                            let advanced = host.write(from, Command::Advance(clock)).await;
+                            advanced.map_err(|error| unread(&error))?;
+                        }
+                        self.move_span(host, piece, [from, to], permit).await?;
+                    }
                     Route::MovingTo(_) => {
                         return Err("the rows are moving already".to_owned().into());
                     }
@@ -193,6 +202,12 @@ impl Tables {
             Action::Done | Action::Failed(_) => unreachable!("the move has ended"),
         }
     }
+}
+
+/// How far a clock leaps before rows move while another group is silent. That is more than the
+/// silent group can have added to its clock unheard, so a repair knows that it had no part in them.
+pub(crate) fn leap(feature_level: u32) -> u64 {
+    if feature_level >= STAMPS_LEVEL { 1 << 42 } else { 1 << 32 }
 }
 
 /// The group for tables that has this number.

@@ -1,7 +1,8 @@
 //! Advances: has groups log that they will commit nothing up to the timestamp of a snapshot.
 //!
-//! At a member without a copy, each takes two round trips. So a statement advances all groups that
-//! it has announced reads for at once, and statements share the entries that are under way.
+//! Each takes a sync, and two round trips at a member without a copy. So a statement advances all
+//! groups that it has announced reads for at once, and statements share the entries that are under
+//! way.
 
 use crate::latch::Latch;
 use crate::limits::SILENCE;
@@ -63,9 +64,6 @@ impl Tables {
         group: GroupId,
         at: Timestamp,
     ) -> Result<(), String> {
-        if !self.has_remote(&*host.engine()) {
-            return send(host, group, at).await;
-        }
         let mut wished = std::mem::take(&mut lock(&self.advances).wished);
         raise(&mut wished, group, at);
         let one = async |(other, at)| match other == group {
@@ -98,12 +96,9 @@ impl Tables {
             return Ok(());
         }
         let _sending = Sending { tables: self, group, ended };
-        send(host, group, at).await?;
+        let advance = Command::Advance(at).stamped(self.stamps.vouch_for(at));
+        host.write(group, advance).await.map_err(|error| error.to_string())?;
         raise(&mut lock(&self.advances).reached, group, at);
         Ok(())
     }
-}
-
-async fn send(host: &dyn Host, group: GroupId, at: Timestamp) -> Result<(), String> {
-    host.write(group, Command::Advance(at)).await.map(drop).map_err(|error| error.to_string())
 }

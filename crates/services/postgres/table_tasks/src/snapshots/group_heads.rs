@@ -1,26 +1,23 @@
-//! Group Heads: what a snapshot has to know of a group that has no copy here, in one round trip.
+//! Group Heads: snapshots that take their timestamp from the clock of one group.
 //!
-//! The group's leader makes a read barrier, and then tells its clock and the version of its shard
-//! table. A snapshot asks all groups at once, and opens a remote one only if it reads from it
-//! (`snapshots`). The statements of a member share these calls.
-//!
-//! Invariant: a statement uses only a call that was sent after it has asked. If anything is
-//! unusual, such as a move or a group that does not answer, the snapshot opens all groups instead.
+//! If the group has no copy here, its leader makes the read barrier, and tells its clock and the
+//! version of its shard table. The statements of a member share these calls. If anything is
+//! unusual, such as a move or a group that does not answer, there is no such snapshot.
 
-use crate::latch::Latch;
 use crate::limits::{CLUSTER_TIMEOUT, HEAD_CALL, HEADS_LEVEL};
-use crate::snapshots::{Clocks, LateGroup, Moment, Snapshots};
+use crate::shared_calls::SharedCalls;
+use crate::snapshots::{LateGroup, Moment, Snapshots};
 use crate::{ClusterSnapshot, LastWaitReason, Tables, lock, unread};
 use bytes::{BufMut, Bytes, BytesMut};
 use clocks::{GroupId, LogIndex};
 use mutants::{Bug, planted};
 use sql_rows::limits::HOMES_LEVEL;
 use sql_rows::{Reader, Timestamp};
+use sql_transactions::SnapshotScope;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use store::codec::{get_flags, get_u32, get_u64};
 use store::{DecodeError, StoreFailure};
-use tasks::join::all;
 use tasks::{Host, Pending, SharedHost};
 
 /// The first byte of a call for a head. The group follows.
@@ -40,7 +37,9 @@ pub(crate) struct Head {
     pub(crate) feature_level: u32,
     pub(crate) is_fenced: bool,
     /// See [`Reader::holds_shared_rows`]. False below feature level 8.
-    holds_shared_rows: bool,
+    pub(crate) holds_shared_rows: bool,
+    /// A part of a transaction is prepared there. False below feature level 8.
+    pub(crate) has_prepared: bool,
 }
 
 impl Head {
@@ -54,6 +53,7 @@ impl Head {
             horizon: reader.horizon(),
             shared_since: if holds { reader.clock() } else { reader.last_shared_commit() },
             holds_shared_rows: holds && reader.feature_level() >= HOMES_LEVEL,
+            has_prepared: reader.last_decided().is_none() && reader.feature_level() >= HOMES_LEVEL,
             places: reader.places(),
             others: reader.groups().len() as u32,
             feature_level: reader.feature_level(),
@@ -69,13 +69,14 @@ impl Head {
         for number in [self.places, self.others, self.feature_level] {
             out.put_u32(number);
         }
-        out.put_u8(u8::from(self.is_fenced) | u8::from(self.holds_shared_rows) << 1);
+        let flags = [self.is_fenced, self.holds_shared_rows, self.has_prepared].map(u8::from);
+        out.put_u8(flags[0] | flags[1] << 1 | flags[2] << 2);
         out.freeze()
     }
 
     fn decode(mut answer: Bytes) -> Result<Head, DecodeError> {
         let input = &mut answer;
-        let flags = get_flags(&mut input.split_off(input.len().saturating_sub(1)), 3)?;
+        let flags = get_flags(&mut input.split_off(input.len().saturating_sub(1)), 7)?;
         Ok(Head {
             index: get_u64(input)?,
             clock: Timestamp(get_u64(input)?),
@@ -86,119 +87,27 @@ impl Head {
             feature_level: get_u32(input)?,
             is_fenced: flags & 1 != 0,
             holds_shared_rows: flags & 2 != 0,
+            has_prepared: flags & 4 != 0,
         })
     }
 }
 
-impl Clocks for Head {
-    fn clock(&self) -> Timestamp {
-        self.clock
-    }
-
-    fn horizon(&self) -> Timestamp {
-        self.horizon
-    }
-
-    fn shared_since(&self) -> Result<Timestamp, StoreFailure> {
-        Ok(self.shared_since)
-    }
-
-    fn feature_level(&self) -> u32 {
-        self.feature_level
-    }
-}
-
-/// The answer to one call. `None`: there is none.
-type Answer = Arc<Latch<Option<Head>>>;
-
-/// The groups with a call under way, and the next call of each if a statement waits for one.
-pub(crate) type HeadCalls = BTreeMap<GroupId, Option<Answer>>;
-
-/// Makes the calls for one group, one after the other. If it is dropped, its statements go on.
-struct Calling {
-    tables: Arc<Tables>,
-    group: GroupId,
-    answer: Option<Answer>,
-}
-
-impl Calling {
-    async fn run(mut self, host: SharedHost) {
-        let call = Bytes::from([&[KIND][..], &self.group.0.to_be_bytes()].concat());
-        while let Some(answer) = &self.answer {
-            let reply = match host.leader(self.group) {
-                Some(leader) => host.within(HEAD_CALL, host.call(leader, call.clone())).await,
-                None => None,
-            };
-            answer.set(reply.flatten().and_then(|reply| Head::decode(reply).ok()));
-            let mut calls = lock(&self.tables.head_calls);
-            self.answer = calls.get_mut(&self.group).and_then(Option::take);
-            if self.answer.is_none() {
-                calls.remove(&self.group);
-            }
-        }
-    }
-}
-
-impl Drop for Calling {
-    fn drop(&mut self) {
-        if let Some(answer) = self.answer.take() {
-            let next = lock(&self.tables.head_calls).remove(&self.group).flatten();
-            next.into_iter().chain([answer]).for_each(|answer| answer.set(None));
-        }
-    }
-}
+pub(crate) type HeadCalls = BTreeMap<GroupId, Arc<SharedCalls<(), Head>>>;
 
 impl Tables {
-    /// As [`Tables::read`], without opening remote groups. `None`: they have to be opened.
-    pub(crate) async fn read_by_heads(
-        self: &Arc<Tables>,
-        host: &SharedHost,
-        wait_reason: &LastWaitReason,
-    ) -> Result<Option<ClusterSnapshot>, String> {
-        let Some(known) = self.routes.known() else { return Ok(None) };
-        let (engine, groups) = (host.engine(), known.routes.groups());
-        let can_ask = |group: &GroupId| engine.holds(*group) || host.leader(*group).is_some();
-        if self.routes.feature_level() < HEADS_LEVEL
-            || known.places.len() != groups.len()
-            || !lock(&self.silent).is_empty()
-            || !groups.iter().all(can_ask)
-        {
-            return Ok(None);
-        }
-        let ask = async |place: usize| {
-            let group = groups[place];
-            let found = match engine.holds(group) {
-                true => self.own_head(&**host, group, place == 0).await,
-                false => Ok(self.remote_head(host, group).await.map(|head| (head, None))),
-            };
-            (place, found)
-        };
-        let mut answers = all((0..groups.len()).map(ask)).await;
-        answers.sort_by_key(|(place, _)| *place);
-        let (mut heads, mut readers, mut late) = (Vec::new(), Vec::new(), Vec::new());
-        for ((_, found), &(group, places)) in answers.into_iter().zip(&known.places) {
-            let is_usual = |(head, _): &(Head, _)| head.places == places && !head.is_fenced;
-            let Some((head, reader)) = found?.filter(is_usual) else { return Ok(None) };
-            match reader {
-                Some(reader) => readers.push((group, reader)),
-                None => late.push(LateGroup::new(group, places, Some(head))),
-            }
-            heads.push(head);
-        }
-        if heads[0].others as usize + 1 != groups.len() {
-            return Ok(None);
-        }
-        let moment = Moment::newest(heads.iter()).map_err(|failure| failure.to_string())?;
-        let snapshots = Snapshots { readers, late, routes: Arc::clone(&known.routes) };
-        Ok(Some(ClusterSnapshot::at(host, self, moment, (snapshots, [].into()), wait_reason)))
+    /// The only group of tables, if this member has no copy of it and can ask for its head.
+    pub(crate) fn only_remote_group(&self, host: &dyn Host) -> Option<GroupId> {
+        let first = self.first().filter(|first| !host.engine().holds(*first))?;
+        let is_only = self.routes().is_some_and(|routes| routes.groups() == [first]);
+        (is_only && self.routes.feature_level() >= HEADS_LEVEL).then_some(first)
     }
 
-    /// A snapshot with the clock of one group, if its head `holds`. `None`: all groups have to be
-    /// asked.
-    pub(crate) async fn read_home(
+    /// A snapshot with the clock of one group, if its head `holds`. `None`: it has to be a wider
+    /// one.
+    pub(crate) async fn read_group(
         self: &Arc<Tables>,
         host: &SharedHost,
-        group: GroupId,
+        (group, scope): (GroupId, SnapshotScope),
         holds: impl Fn(&Head) -> bool,
         wait_reason: &LastWaitReason,
     ) -> Result<Option<ClusterSnapshot>, String> {
@@ -213,19 +122,30 @@ impl Tables {
             None
         };
         let Some((head, reader)) = found.filter(|(head, _)| holds(head)) else { return Ok(None) };
-        Ok(self.snapshot_of_home(host, (group, head, reader), wait_reason))
+        Ok(self.snapshot_of_group(host, (group, head, reader), scope, wait_reason))
     }
 
     /// All other groups are opened only if they are read.
-    pub(crate) fn snapshot_of_home(
+    pub(crate) fn snapshot_of_group(
         self: &Arc<Tables>,
         host: &SharedHost,
         (home, head, reader): (GroupId, Head, Option<Arc<Reader>>),
+        scope: SnapshotScope,
         wait_reason: &LastWaitReason,
     ) -> Option<ClusterSnapshot> {
         let known =
             self.routes.known().filter(|known| known.places.contains(&(home, head.places)))?;
-        if head.is_fenced || head.holds_shared_rows || head.feature_level < HOMES_LEVEL {
+        let lacks_homes = head.feature_level < HOMES_LEVEL && scope != SnapshotScope::Cluster;
+        if head.is_fenced || head.holds_shared_rows || lacks_homes {
+            return None;
+        }
+        // It has joined after the last change of shared rows, and cannot tell when that was.
+        if head.shared_since == Timestamp(0) && self.first() != Some(home) {
+            return None;
+        }
+        // A later reader may find such a part committed after the head's clock.
+        let needs_first_reader = head.has_prepared && scope != SnapshotScope::Home;
+        if needs_first_reader && reader.is_none() {
             return None;
         }
         let unopened = known.places.iter().filter(|(group, _)| *group != home || reader.is_none());
@@ -239,7 +159,9 @@ impl Tables {
             feature_level: head.feature_level,
         };
         let snapshots = Snapshots { readers, late, routes: Arc::clone(&known.routes) };
-        Some(ClusterSnapshot::of_home(host, self, moment, (snapshots, home), wait_reason))
+        let snapshot =
+            ClusterSnapshot::of_group(host, self, moment, (snapshots, home), wait_reason);
+        Some(snapshot.with_scope(scope, needs_first_reader))
     }
 
     async fn own_head(
@@ -267,20 +189,17 @@ impl Tables {
         Some((Head::of(&reader).ok()?, reader))
     }
 
-    async fn remote_head(self: &Arc<Tables>, host: &SharedHost, group: GroupId) -> Option<Head> {
-        let (answer, is_calling) = {
-            let mut calls = lock(&self.head_calls);
-            match calls.get_mut(&group) {
-                Some(next) => (Arc::clone(next.get_or_insert_with(Latch::new)), true),
-                None => (Latch::new(), calls.insert(group, None).is_some()),
+    async fn remote_head(&self, host: &SharedHost, group: GroupId) -> Option<Head> {
+        let (calls, calling) =
+            (lock(&self.head_calls).entry(group).or_default().clone(), host.clone());
+        let call = move |()| {
+            let (host, call) = (calling.clone(), [&[KIND][..], &group.0.to_be_bytes()].concat());
+            async move {
+                let answer = host.within(HEAD_CALL, host.call(host.leader(group)?, call.into()));
+                Head::decode(answer.await??).ok()
             }
         };
-        if !is_calling {
-            let calling =
-                Calling { tables: Arc::clone(self), group, answer: Some(Arc::clone(&answer)) };
-            host.spawn(Box::pin(calling.run(Arc::clone(host))));
-        }
-        *answer.wait().await
+        calls.ask(host, ((), |_, ()| {}), call).await
     }
 
     /// Any member with a copy can answer, and the leader does so at once.

@@ -473,6 +473,12 @@ impl Cluster {
         }
     }
 
+    /// Raises the rules, and has the first member count the stamps.
+    pub(crate) fn begin_stamps(&mut self) {
+        self.raise_rules(sql_rows::limits::STAMPS_LEVEL);
+        self.answer_calls(&Client::of(self, 0), 0);
+    }
+
     fn state(&self) -> MutexGuard<'_, State> {
         lock(&self.state)
     }

@@ -17,5 +17,6 @@ mod repairs;
 mod reservations;
 mod sequences;
 mod slot;
+mod spread;
 mod stages;
 mod table_reservations;

@@ -145,6 +145,7 @@ fn a_move_that_cannot_end_keeps_no_other_from_ending() {
             cluster.run_for(events, Client::of(&cluster, 2).move_to(group, &[storage]));
             cluster.kill_all();
         }
+        cluster.begin_stamps();
         cluster.silence(OTHER);
         begin_recovery(&mut cluster);
         let begun = cluster.now();

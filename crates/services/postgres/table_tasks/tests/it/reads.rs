@@ -2,6 +2,7 @@
 
 use crate::client::{Client, addition, row};
 use crate::cluster::{Cluster, FIRST, Fate, SECOND, STORAGES, three_groups};
+use bytes::Bytes;
 use clocks::GroupId;
 use replica::Ask;
 use sql_rows::Timestamp;
@@ -12,6 +13,13 @@ use table_tasks::Ending;
 const SECOND_GROUP: GroupId = GroupId(FIRST.0 + 1);
 const THIRD_GROUP: GroupId = GroupId(FIRST.0 + 2);
 const SOON: Duration = Duration::from_millis(50);
+
+/// Only stamps order a read after the commits of a group that it has left out.
+fn three_groups_with_stamps() -> (Cluster, [Bytes; 3]) {
+    let (mut cluster, rows) = three_groups();
+    cluster.begin_stamps();
+    (cluster, rows)
+}
 
 #[test]
 fn a_read_holds_what_was_acknowledged_at_any_member() {
@@ -30,7 +38,7 @@ fn a_read_holds_what_was_acknowledged_at_any_member() {
 #[test]
 fn a_read_without_a_silent_group_shows_no_half_of_a_transaction() {
     for events in 0.. {
-        let (mut cluster, rows) = three_groups();
+        let (mut cluster, rows) = three_groups_with_stamps();
         let clients = [0, 1, 2].map(|member| Client::of(&cluster, member));
         let numbers = cluster.run(clients[0].read(&rows));
         let mut ending = None;
@@ -61,7 +69,7 @@ fn a_read_without_a_silent_group_shows_no_half_of_a_transaction() {
 #[test]
 fn a_read_without_the_deciding_group_overlooks_no_acknowledged_transaction() {
     for has_copy in [true, false] {
-        let (mut cluster, rows) = three_groups();
+        let (mut cluster, rows) = three_groups_with_stamps();
         if !has_copy {
             cluster.remove_copy(1, SECOND_GROUP);
         }
@@ -88,7 +96,7 @@ fn a_read_without_the_deciding_group_overlooks_no_acknowledged_transaction() {
 /// the third group was not told.
 #[test]
 fn a_group_that_was_silent_once_hides_no_acknowledged_transaction() {
-    let (mut cluster, rows) = three_groups();
+    let (mut cluster, rows) = three_groups_with_stamps();
     cluster.remove_copy(1, SECOND_GROUP);
     let clients = [0, 1].map(|member| Client::of(&cluster, member));
     cluster.run(clients[1].read(&rows));
@@ -108,7 +116,7 @@ fn a_group_that_was_silent_once_hides_no_acknowledged_transaction() {
 
 #[test]
 fn only_transactions_that_need_the_rows_of_a_silent_group_wait_for_it() {
-    let (mut cluster, rows) = three_groups();
+    let (mut cluster, rows) = three_groups_with_stamps();
     let clients = [(); 2].map(|()| Client::of(&cluster, 1));
     let client = clients[0].clone();
     cluster.run(client.read(&rows));
@@ -132,7 +140,7 @@ fn only_transactions_that_need_the_rows_of_a_silent_group_wait_for_it() {
 
 #[test]
 fn a_transaction_that_began_without_a_group_restarts_if_it_needs_it() {
-    let (mut cluster, rows) = three_groups();
+    let (mut cluster, rows) = three_groups_with_stamps();
     let client = Client::of(&cluster, 1);
     cluster.run(client.read(&rows));
     cluster.silence(THIRD_GROUP);
@@ -149,6 +157,15 @@ fn a_transaction_that_began_without_a_group_restarts_if_it_needs_it() {
         cluster.run(client.read_in(&snapshot, &rows[..2])).expect("it is settled").1,
         [1; 2]
     );
+}
+
+#[test]
+fn without_stamps_a_read_needs_all_groups() {
+    let (mut cluster, rows) = three_groups();
+    let client = Client::of(&cluster, 1);
+    cluster.run(client.read(&rows));
+    cluster.silence(THIRD_GROUP);
+    assert!(cluster.run(client.tables.read(&client.host, &Default::default())).is_err());
 }
 
 #[test]

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use outbox::{NOTIFICATION_STORAGE, Notification};
 use sql_rows::{Span, Timestamp};
+use sql_transactions::SnapshotScope;
 use sql_transactions::database_guards;
 use sql_types::error::state;
 
@@ -116,7 +117,7 @@ impl Context {
             let is_first = !self.waits.needs_all_groups;
             self.read_all_groups()?;
             // The last statement is over, so its effects do not stand in the way of a new snapshot.
-            if is_first && self.transaction()?.snapshot().is_of_home() {
+            if is_first && self.transaction()?.scope() != SnapshotScope::Cluster {
                 self.renew_snapshot_to_commit();
             }
             self.refuse_late_listen()?;
@@ -132,7 +133,7 @@ impl Context {
         let listens = self.notifications.changes.iter().any(|it| matches!(it, Change::Listen(_)));
         let (home, snapshot) =
             (database_guards(self.known_catalog.database), self.transaction()?.snapshot());
-        if !listens || !snapshot.is_of_home() {
+        if !listens || snapshot.scope() != SnapshotScope::Home {
             return Ok(());
         }
         let first = Span::prefix(&NOTIFICATION_STORAGE.to_be_bytes());

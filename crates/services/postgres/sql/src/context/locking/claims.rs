@@ -8,7 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use mutants::{Bug, planted};
 use sql_rows::Timestamp;
-use sql_transactions::{Check, LockMode, LockName, Scope, WaitPolicy, WantedLock, is_advisory};
+use sql_transactions::{
+    Check, LockMode, LockName, Scope, SnapshotScope, WaitPolicy, WantedLock, is_advisory,
+};
 use sql_types::error::{Error, state};
 
 use super::{LockManager, Locker};
@@ -375,6 +377,12 @@ impl Locker<'_> {
         let Some(taken) = self.claims.taken.get(key) else { return Ok(Claim::Unknown) };
         let written = taken.written;
         if written > Timestamp::default() && self.transaction.current()?.timestamp() < written {
+            // The clock of another group says nothing about this row.
+            if let LockName::Row(row) | LockName::KeysOf(row) = LockName::of(key)
+                && matches!(self.transaction.current()?.scope(), SnapshotScope::Group(_))
+            {
+                self.transaction.current()?.check_thread(row)?;
+            }
             return Err(self.write_conflict(key));
         }
         Ok(Claim::Ours)

@@ -138,7 +138,7 @@ impl LockManager {
     }
 
     /// The names of advisory locks come first.
-    pub(in crate::context) fn holds_advisory(&self) -> bool {
+    pub(crate) fn holds_advisory(&self) -> bool {
         self.held.by_name.keys().next().is_some_and(|key| is_advisory(key))
     }
 

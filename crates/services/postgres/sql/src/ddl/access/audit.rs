@@ -158,7 +158,9 @@ fn of_database(change: &DatabaseChange) -> Option<String> {
             text.extend(options.is_template.map(|is_on| format!(" IS_TEMPLATE {is_on}")));
             text
         }
-        DatabaseChange::Move { name, .. } => format!("{} MOVE", quoted(name)),
+        DatabaseChange::Move { name, .. } | DatabaseChange::MoveTenants { name, .. } => {
+            format!("{} MOVE", quoted(name))
+        }
         DatabaseChange::Rename { name, to } => format!("{} RENAME TO {}", quoted(name), quoted(to)),
         DatabaseChange::Set { role: name, database, change } => {
             let whose = match (name, database) {

@@ -164,7 +164,7 @@ pub(in crate::ddl) fn index_named<'a>(
     catalog.index(index)
 }
 
-fn find_index<'a>(
+pub(in crate::ddl) fn find_index<'a>(
     context: &mut Context,
     catalog: &'a Catalog,
     name: &Name,

@@ -23,8 +23,8 @@ pub(super) fn alter(parser: &mut Parser<'_>, kind: ObjectKind) -> Result<Definit
         return Ok(Definition::SetSchema { kind, name, if_exists, schema });
     }
     match kind {
-        ObjectKind::Table if matches!(parser.word(), "split" | "move") => {
-            return move_rows(parser, name);
+        ObjectKind::Table | ObjectKind::Index if matches!(parser.word(), "split" | "move") => {
+            return move_rows(parser, name, kind == ObjectKind::Index);
         }
         ObjectKind::Index => {
             if let Some(change) = indexes::change(parser)? {
@@ -275,11 +275,11 @@ fn identity_changes(parser: &mut Parser<'_>, column: &Ident) -> Result<Vec<Table
     if changes.is_empty() { Err(parser.unexpected()) } else { Ok(changes) }
 }
 
-fn move_rows(parser: &mut Parser<'_>, table: Name) -> Result<Definition> {
+fn move_rows(parser: &mut Parser<'_>, table: Name, is_index: bool) -> Result<Definition> {
     if parser.take("split") {
         parser.expect("at")?;
         let rows = MovedRows::From(values(parser)?);
-        return Ok(Definition::MoveRows(MoveRows { table, rows, to: None }));
+        return Ok(Definition::MoveRows(MoveRows { table, is_index, rows, to: None }));
     }
     parser.expect("move")?;
     let rows = match parser.take_any(&["from", "before"]) {
@@ -288,7 +288,7 @@ fn move_rows(parser: &mut Parser<'_>, table: Name) -> Result<Definition> {
         None => MovedRows::All,
     };
     let to = parser.take_all(&["to", "group"]).then(|| parser.unsigned()).transpose()?;
-    Ok(Definition::MoveRows(MoveRows { table, rows, to }))
+    Ok(Definition::MoveRows(MoveRows { table, is_index, rows, to }))
 }
 
 fn values(parser: &mut Parser<'_>) -> Result<Vec<Expr>> {

@@ -1,7 +1,9 @@
 //! CREATE, ALTER and DROP DATABASE.
 
 use super::{access, ident_after, if_exists, option_value};
+use crate::definition::TenantRanges;
 use crate::definition::{DatabaseChange, DatabaseOptions, Definition, ObjectRef, SettingChange};
+use crate::tree::Expr;
 use crate::{Parser, Result, session};
 
 pub(super) fn create(parser: &mut Parser<'_>) -> Result<Definition> {
@@ -27,9 +29,21 @@ pub(super) fn alter(parser: &mut Parser<'_>) -> Result<Definition> {
         return Err(parser.unsupported("This form of ALTER DATABASE"));
     } else if let Some(to) = ident_after(parser, &["rename", "to"])? {
         DatabaseChange::Rename { name, to: to.value }
+    } else if parser.take_all(&["split", "by"]) {
+        let column = parser.ident()?.value;
+        parser.expect("at")?;
+        parser.expect("values")?;
+        let ranges = TenantRanges::SplitAt(parser.list(tenant_value)?);
+        DatabaseChange::MoveTenants { name, column, ranges }
+    } else if parser.take_all(&["move", "by"]) {
+        let column = parser.ident()?.value;
+        let mut bound = |word| parser.take_all(&[word, "values"]).then(|| tenant_value(parser));
+        let (from, before) = (bound("from").transpose()?, bound("before").transpose()?);
+        let bounds = Box::new([from, before]);
+        let ranges = TenantRanges::Move { bounds, to: to_group(parser)? };
+        DatabaseChange::MoveTenants { name, column, ranges }
     } else if parser.take("move") {
-        let to = parser.take_all(&["to", "group"]).then(|| parser.unsigned()).transpose()?;
-        DatabaseChange::Move { name, to }
+        DatabaseChange::Move { name, to: to_group(parser)? }
     } else if matches!(parser.word(), "set" | "reset") {
         DatabaseChange::Set { role: None, database: Some(name), change: setting(parser)? }
     } else {
@@ -42,6 +56,14 @@ pub(super) fn alter(parser: &mut Parser<'_>) -> Result<Definition> {
         DatabaseChange::Alter { name, options }
     };
     Ok(Definition::Database(change))
+}
+
+fn tenant_value(parser: &mut Parser<'_>) -> Result<Expr> {
+    parser.enclosed(Parser::expression)
+}
+
+fn to_group(parser: &mut Parser<'_>) -> Result<Option<u32>> {
+    parser.take_all(&["to", "group"]).then(|| parser.unsigned()).transpose()
 }
 
 pub(super) fn setting(parser: &mut Parser<'_>) -> Result<SettingChange> {
