@@ -5,7 +5,8 @@ Usage: checks.py BINARY DIRECTORY FIRST_PORT FIRST_SEED COUNT [STRIDE]
 
 PYTHONPATH must name xtask/clients/shared. A schedule that differs is shrunk, printed, and saved in
 DIRECTORY as a script for the second form. `SHRINK=0` turns shrinking off. With `PLANTED_BUG`,
-which an unoptimised server obeys, the program passes at the first schedule that differs.
+which an unoptimised server obeys, the program passes at the first schedule that differs. With
+`SPLIT=1`, Quorate's tables are split over three groups.
 """
 
 import os
@@ -92,7 +93,7 @@ def main() -> None:
         addresses = [
             "host={} port={}".format(*node.at["postgres"].split(":")) for node in cluster.nodes
         ]
-        postgres, quorate = Server([f"host={socket}"]), Server(addresses)
+        postgres, quorate = Server([f"host={socket}"]), Server(addresses, "SPLIT" in os.environ)
         if PLANTED_BUG:
             find_planted_bug(postgres, quorate, arguments)
         else:

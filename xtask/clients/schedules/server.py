@@ -21,6 +21,12 @@ CONFIRMATIONS = 6
 PATIENT_POLLS = 12
 # All rows of the large table that small statements write, and a checksum of the others.
 ITEMS = "select expired, n, count(*), min(id), max(id), sum(id) from items group by 1, 2"
+# Each of the keys 1 to 3 lies in a group of its own, and the large table in all of them.
+SPLITS = [
+    "alter database postgres split by id at values (2), (3)",
+    "alter database postgres split by shop at values (2), (3)",
+    "alter table items split at values (5000)",
+]
 
 
 @dataclass
@@ -99,7 +105,8 @@ def text(value: bytes | None) -> str:
 class Server:
     """Keeps its connections between schedules, as a pool does."""
 
-    def __init__(self, addresses: list[str]) -> None:
+    def __init__(self, addresses: list[str], is_split: bool = False) -> None:
+        self.is_split, self.is_placed = is_split, False
         self.monitors = [Session(address) for address in addresses]
         self.pools = [{name: Session(address) for name in SESSIONS} for address in addresses]
         self.monitors[0].query((pathlib.Path(__file__).parent / "schema.sql").read_text())
@@ -119,12 +126,22 @@ class Run:
         self.final_rows: dict[str, list[str]] = {}
         if self.tables:
             names = ", ".join(self.tables)
-            self.monitor.query(f"truncate {names}")
+            if server.is_split:
+                self.empty_split_tables(server, schedule)
+            else:
+                self.monitor.query(f"truncate {names}")
             if any(step.sql.startswith("grant") for step in schedule.steps):
                 self.monitor.query(f"revoke all on {names} from public")
             self.monitor.query(
                 ";".join(f"insert into {name} {rows}" for name, rows in self.tables.items())
             )
+
+    def empty_split_tables(self, server: Server, schedule: Schedule) -> None:
+        """A table that was truncated or rewritten lies in the home again."""
+        self.monitor.query(";".join(f"delete from {name}" for name in reversed(self.tables)))
+        for statement in () if server.is_placed else SPLITS:
+            self.monitor.query(statement)
+        server.is_placed = not any(re.search("truncate|alter", one.sql) for one in schedule.steps)
 
     def status(self, session: str) -> int:
         return self.sessions[session].connection.transaction_status

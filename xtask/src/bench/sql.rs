@@ -124,11 +124,12 @@ impl Bench<'_> {
     }
 
     fn orders(&self) -> Result<Cells, String> {
+        let Size { customers, rows, .. } = self.size;
         let sizes =
-            [format!("customers={}", self.size.customers), format!("items={}", self.size.rows)];
+            [format!("customers={customers}"), format!("items={rows}"), "warehouses=1".to_owned()];
         self.load(&sources().join("orders_load.sql"), &sizes)?;
-        let options =
-            ["-M", "prepared", "-c", CLIENTS, "--max-tries=10", "-D", &sizes[0], "-D", &sizes[1]];
+        let mut options = vec!["-M", "prepared", "-c", CLIENTS, "--max-tries=10"];
+        options.extend(sizes.iter().flat_map(|size| ["-D", size]));
         let cell = self.repeat(&sources().join("orders_run.sql"), &options)?;
         match query(self.server.any_port(), ORDERS_ARE_CONSISTENT)?.as_str() {
             "t\n" => Ok(vec![("like TPC-C", cell)]),

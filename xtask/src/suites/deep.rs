@@ -54,6 +54,7 @@ pub(super) const SQL_SEEDS: &[Step] = &[
     ("missed-recheck", simulation_steps::missed_recheck),
     ("seeds", simulation_steps::sql),
     ("homes", simulation_steps::homes),
+    ("split-databases", simulation_steps::split_databases),
 ];
 
 /// Simulated clusters with shared documents.
@@ -219,6 +220,7 @@ pub(super) const GROWTH: &[Step] = &[
     ("revive", healing_steps::revive),
     ("spreading", healing_steps::spreading),
     ("homes", healing_steps::homes),
+    ("splits", healing_steps::splits),
     ("copies", shop_steps::growth),
     ("standby", |context, tally| client_suites::archive::run(context, tally, "standby", "1900")),
     ("second-faults", |context, tally| {

@@ -86,6 +86,16 @@ pub(super) fn homes(context: &Context, tally: &mut Tally) {
     many_with(context, tally, &worlds);
 }
 
+/// A database is split by tenant, beside sharded tables and databases that move.
+pub(super) fn split_databases(context: &Context, tally: &mut Tally) {
+    let worlds = [
+        ("Sql,SplitDatabase", 100),
+        ("Sql,SplitDatabase,SqlShards,Sequences,Periods,Probes", 100),
+        ("Sql,SplitDatabase,SqlShards,Homes,Changefeeds,Routes", 100),
+    ];
+    many_with(context, tally, &worlds);
+}
+
 pub(super) fn documents(context: &Context, tally: &mut Tally) {
     let worlds = [
         ("Available,Resumption,Documents", 200),

@@ -1,4 +1,4 @@
--- A wholesaler as in TPC-C: one warehouse, ten districts, :customers in each, and :items.
+-- A wholesaler as in TPC-C: :warehouses with ten districts each, :customers in each, and :items.
 -- Each customer has one order of ten lines. The last third of the orders is not delivered yet.
 create table warehouse (id int primary key, name text, tax numeric(4, 4), ytd numeric(12, 2));
 create table district (
@@ -15,12 +15,12 @@ create table sale_line (
   w int, d int, sale int, line int, item int, delivered timestamp, quantity int, amount numeric(6, 2),
   primary key (w, d, sale, line));
 
-insert into warehouse values (1, 'central', 0.1, 300000);
-insert into district select 1, d, 'district ' || d, 0.05, 30000, :customers + 1 from generate_series(1, 10) d;
-insert into buyer select 1, d, c, md5(c::text), 'name ' || c % (:customers / 3), 0.1, -10, 1, 0, repeat(md5(d || '.' || c), 12)
-  from generate_series(1, 10) d, generate_series(1, :customers) c;
+insert into warehouse select w, 'central', 0.1, 300000 from generate_series(1, :warehouses) w;
+insert into district select id, d, 'district ' || d, 0.05, 30000, :customers + 1 from warehouse, generate_series(1, 10) d;
+insert into buyer select id, d, c, md5(c::text), 'name ' || c % (:customers / 3), 0.1, -10, 1, 0, repeat(md5(d || '.' || c), 12)
+  from warehouse, generate_series(1, 10) d, generate_series(1, :customers) c;
 insert into item select i, 'item ' || i, 1 + i % 9900 / 100.0, md5(i::text) from generate_series(1, :items) i;
-insert into stock select 1, i, 10 + i % 91, 0, 0, repeat(md5(i::text), 8) from generate_series(1, :items) i;
+insert into stock select id, i, 10 + i % 91, 0, 0, repeat(md5(i::text), 8) from warehouse, generate_series(1, :items) i;
 insert into sale select w, d, id, id, localtimestamp, case when id * 3 <= :customers * 2 then 1 end, 10 from buyer;
 insert into new_sale select w, d, id from sale where carrier is null;
 insert into sale_line select w, d, id, line, 1 + (id * 131 + d * 17 + line * 7919) % :items,

@@ -19,6 +19,8 @@ pub(in crate::suites) const DEEP: &[Step] = &[
     ("catalogs", catalogs),
     ("builtins", builtins),
     ("schedules", schedules),
+    ("split-schedules", split_schedules),
+    ("stamp-model", stamp_model),
     ("function-schedules", function_schedules),
     ("planted-schedules", planted_schedules),
 ];
@@ -30,6 +32,8 @@ const FIRST_EXPRESSIONS: &str = "20000";
 /// Debian 12 lacks pgvector, and conda-forge builds this version only for PostgreSQL 18.
 const PGVECTOR: [&str; 2] = ["pgvector=0.8.1", "postgresql=18"];
 const SCHEDULES: &str = "5000";
+const SPLIT_SCHEDULES: &str = "2000";
+const MODEL_RUNS: &str = "20000";
 /// `Bug::OF_SCHEDULES`. Each must show within so many schedules.
 const PLANTED_BUGS: [&str; 3] = ["CommitNotRechecked", "RowSetsNotLocked", "OpenChangeIgnored"];
 /// The same for schedules with functions.
@@ -93,6 +97,21 @@ fn schedules(context: &Context, tally: &mut Tally) {
     let checks = schedule_checks(context, &context.binary(), SCHEDULES);
     if let Err(why) = checks.and_then(|mut checks| told(tally, "schedules", &mut checks)) {
         tally.fail("schedules: the suite runs to its end", &why);
+    }
+}
+
+fn split_schedules(context: &Context, tally: &mut Tally) {
+    let checks = schedule_checks(context, &context.binary(), SPLIT_SCHEDULES);
+    let run = |mut checks: Command| told(tally, "split tables", checks.env("SPLIT", "1"));
+    if let Err(why) = checks.and_then(run) {
+        tally.fail("split tables: the suite runs to its end", &why);
+    }
+}
+
+fn stamp_model(context: &Context, tally: &mut Tally) {
+    let model = python_program_within(context, "schedules", "stamp_model.py", TIMEOUT_SECONDS);
+    if let Err(why) = model.and_then(|mut model| told(tally, "stamps", model.arg(MODEL_RUNS))) {
+        tally.fail("stamps: the model runs to its end", &why);
     }
 }
 

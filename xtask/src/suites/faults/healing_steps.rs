@@ -58,6 +58,16 @@ pub(in crate::suites) fn homes(context: &Context, tally: &mut Tally) {
     }
 }
 
+/// Databases are split by tenant, by hand and by the balancer, under load and faults.
+pub(in crate::suites) fn splits(context: &Context, tally: &mut Tally) {
+    for check in ["sessions", "orders", "load", "undo", "backup"] {
+        let name = format!("splits-{check}");
+        if let Err(why) = run_program(context, tally, "splits.py", &name, check.as_ref()) {
+            tally.fail(&format!("healing: {name} runs to its end"), &why);
+        }
+    }
+}
+
 /// A database grows on six nodes, and shrinks again.
 pub(in crate::suites) fn spreading(context: &Context, tally: &mut Tally) {
     let told = python_program(context, "postgres", "spreading.py").and_then(|mut checks| {
