@@ -306,7 +306,7 @@ macro_rules! recorded {
             fn a_wide_snapshot_of_a_group_that_is_behind_is_caught() =
                 Mutant::Core(Bug::WideSnapshotNotAdvanced), 0, SEEN;
             fn a_narrow_snapshot_that_ignores_a_prepared_part_is_caught() =
-                Mutant::Core(Bug::NarrowIgnoresPrepared), 0, SEEN;
+                Mutant::Core(Bug::NarrowIgnoresPrepared), 1, SEEN;
             fn a_narrow_snapshot_that_waits_for_a_prepared_part_is_caught() =
                 Mutant::Core(Bug::NarrowKeepsTimestamp), 1, SEEN;
             fn a_narrow_snapshot_of_two_groups_is_caught() =
