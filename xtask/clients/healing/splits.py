@@ -36,6 +36,8 @@ ORDER = r"""\set t random(1, 9)
     update tenants set orders = orders + 1 where id = :t;
     insert into orders (tenant) values (:t);
     commit;"""
+# Nine rows limit the rate of orders, so only their reads make a node busy enough for the balancer.
+BUSY_ORDER = ORDER + "\nselect orders from tenants where id = :t;" * 20
 ORDERS_ARE_COUNTED = """select count(*) from tenants
     where orders <> (select count(*) from orders where tenant = tenants.id)"""
 # TPC-C's consistency conditions 1 to 4, 8 and 9, and one over all warehouses.
@@ -239,7 +241,7 @@ def a_busy_database_is_split_by_itself() -> None:
     with Cluster(*PLACE, 3, "--spread-seconds=3") as cluster:
         first = cluster.nodes[0]
         ask(first, SCHEMA)
-        with loading(cluster.nodes, ORDER, "-c4") as errors:
+        with loading(cluster.nodes, BUSY_ORDER, "-c4") as errors:
             places = "select count(distinct groupid) from quorate_shards"
             until(lambda: ask(first, places) == [(3,)], TIMEOUT, "it is not split")
             time.sleep(20)
@@ -249,7 +251,7 @@ def a_busy_database_is_split_by_itself() -> None:
 
 def a_split_that_does_not_help_is_undone() -> None:
     """No sample of commits shows that each transaction also reads all tenants."""
-    script = ORDER.replace("begin;", "begin;" + " select sum(orders) from tenants;\n" * 3)
+    script = BUSY_ORDER + "\nselect sum(orders) from tenants;" * 8
     with Cluster(*PLACE, 3, "--spread-seconds=3") as cluster:
         first = cluster.nodes[0]
         ask(first, SCHEMA)
