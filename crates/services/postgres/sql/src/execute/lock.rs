@@ -190,8 +190,11 @@ impl Lock {
                 }
             }
             rows.add(key, context)?;
-        } else if self.wait == Waiting::Skip && claims.iter().any(|claim| is_ours(claim, context)) {
-            // The leader has counted this row among those that are enough.
+        } else if self.wait == Waiting::Skip
+            && (context.locks.has_unasked_claims() || claims.iter().any(|it| is_ours(it, context)))
+        {
+            // This row has counted among those that are enough. In a split table, that can also be
+            // one whose lock this node gives by itself.
             context.locks.pass_claims(claims);
             self.read_ahead(context)?;
         }

@@ -128,6 +128,11 @@ impl LockManager {
         self.claims.taken.get(key).is_some_and(|taken| taken.is_exclusive)
     }
 
+    /// Whether the statement has left rows out because it had enough.
+    pub(crate) fn has_unasked_claims(&self) -> bool {
+        !self.statement.claims.unasked.is_empty()
+    }
+
     /// The statement skips a row that the leader has given it, and needs another one instead.
     pub(crate) fn pass_claims(&mut self, keys: Vec<Bytes>) {
         let claims = &mut self.statement.claims;
