@@ -254,8 +254,8 @@ impl Tables {
         }
     }
 
-    /// For a snapshot that has left groups out. Whoever reads all groups later does so at its
-    /// timestamp or a later one.
+    /// Moves a snapshot that lacks silent groups to the next stamp. The first group advances to
+    /// that stamp, so no later snapshot of all groups has an earlier timestamp.
     async fn past_silent(
         self: &Arc<Tables>,
         host: &SharedHost,

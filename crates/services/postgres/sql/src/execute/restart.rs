@@ -82,7 +82,7 @@ impl Restartable {
         Ok(self.has_ended || self.error.is_some())
     }
 
-    /// Whether nobody can tell if it reads more rows than its client takes.
+    /// Whether the query can read rows before its client fetches them, without a visible effect.
     pub(crate) fn may_read_ahead(&self) -> bool {
         is_covered(&self.root)
     }
