@@ -9,7 +9,7 @@
 
 use crate::attempts::Attempts;
 use crate::limits::{
-    CLUSTER_TIMEOUT, FORGET_INTERVAL, PARTS_UNDER_WAY, TELLING_MAX, TRANSACTION_BYTES_MAX,
+    CLUSTER_TIMEOUT, FORGET_INTERVAL, PARTS_UNDER_WAY, TELLING_MAX, TIMEOUT, TRANSACTION_BYTES_MAX,
 };
 use crate::settlement::WaitReason;
 use crate::{Tables, lock};
@@ -347,16 +347,18 @@ impl Tables {
         let outbox = self.first().filter(|first| small.get(first).is_some_and(may_send));
         let mut commit = TwoPhaseCommit::new(host.random(), small).with_stamp(stamping.is_needed);
         let lost = self.decide(host, &mut commit).await;
-        // Messages leave in the order of their timestamps, so the first group must know this one
-        // before the client sends its next transaction, perhaps to another home.
-        if matches!(commit.verdict(), Some(Verdict::Committed(_))) {
-            let mut resolutions = commit.resolutions();
-            resolutions.retain(|(group, _)| Some(*group) == outbox);
-            for (group, _) in
-                ask(&**host, resolutions).await.into_iter().filter(|(_, told)| told.is_ok())
-            {
-                commit.note_told(group);
+        match commit.verdict() {
+            // Messages leave in the order of their timestamps, so the first group must know this
+            // one before the client sends its next transaction, perhaps to another home.
+            Some(Verdict::Committed(_)) => {
+                tell_now(&**host, &mut commit, |group| Some(group) == outbox).await;
             }
+            // A prepared part counts as a change of its rows. It would fail the session's next
+            // attempt, or the next holder of its locks.
+            Some(Verdict::Refused(_)) => {
+                host.within(TIMEOUT, tell_now(&**host, &mut commit, |_| true)).await;
+            }
+            _ => {}
         }
         self.finished.tell(host, &commit);
         match commit.verdict() {
@@ -494,6 +496,14 @@ pub(crate) type Answer = (GroupId, Result<Outcome, RequestError>);
 pub(crate) async fn ask(host: &dyn Host, requests: Vec<(GroupId, Command)>) -> Vec<Answer> {
     let send = async |(group, command)| (group, host.write::<Command>(group, command).await);
     all(requests.into_iter().map(send)).await
+}
+
+/// Tells some participants how a transaction has ended, before its client learns it.
+async fn tell_now(host: &dyn Host, commit: &mut TwoPhaseCommit, is_due: impl Fn(GroupId) -> bool) {
+    let mut resolutions = commit.resolutions();
+    resolutions.retain(|(group, _)| is_due(*group));
+    let told = ask(host, resolutions).await.into_iter().filter(|(_, answer)| answer.is_ok());
+    told.for_each(|(group, _)| commit.note_told(group));
 }
 
 impl Finished {

@@ -168,6 +168,22 @@ fn a_transaction_waits_for_a_slow_one_and_ends_a_dead_one() {
     }
 }
 
+/// A refused commit is checked and sent again. Its own parts must not look like changes then.
+#[test]
+fn a_refused_transaction_has_no_prepared_part_left_when_its_client_learns_of_it() {
+    let (mut cluster, rows) = three_groups();
+    let client = Client::of(&cluster, 1);
+    let numbers = cluster.run(client.read(&rows));
+    cluster.run(Client::of(&cluster, 0).add(&rows[..1]));
+    cluster.decide(|_, ask| match command(ask) {
+        Some(Command::Resolve { .. }) => Fate::Late(SECOND / 10),
+        _ => Fate::Answered,
+    });
+    assert_eq!(cluster.run(client.commit(addition(&rows, &numbers))), Ending::Conflict);
+    let is_written = |row| client.tables.is_written_after(&*client.host, None, row, numbers.0);
+    assert_eq!(rows.iter().map(|row| is_written(row)).collect::<Vec<_>>(), [true, false, false]);
+}
+
 #[test]
 fn a_lost_answer_gives_unknown_and_never_a_second_commit() {
     for groups in [1, 3] {
