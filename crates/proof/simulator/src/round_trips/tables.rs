@@ -49,6 +49,21 @@ pub(super) fn count(cluster: &mut Cluster) {
         cluster.run(0, moving);
     }
     count_all(cluster, first, "split");
+    count_move(cluster, first);
+}
+
+/// A thousand rows with two versions each go to another group and come back.
+fn count_move(cluster: &mut Cluster, first: GroupId) {
+    let rows = [
+        "create table events (id int primary key, seen bool)",
+        "insert into events select generate_series(1, 1000)",
+        "update events set seen = true",
+    ];
+    let setup = send(cluster, 0, &rows);
+    cluster.run(0, setup);
+    let other = cluster.world.groups.last().copied().expect("the orders have groups");
+    let moves = [other, first].map(|group| format!("alter table events move to group {}", group.0));
+    cluster.count("split-move", first, |cluster, slot| send(cluster, slot, &moves));
 }
 
 fn count_all(cluster: &mut Cluster, first: GroupId, layout: &str) {

@@ -1,15 +1,18 @@
 //! The records that a [`Reader`] will look up, for a group that is read at another member.
 //!
-//! They are hints (`store::EngineSnapshot::prefetch`). Older versions and stages are not among
-//! them: a reader asks for those when it meets them.
+//! They are hints (`store::EngineSnapshot::prefetch`). Only a move announces older versions. Other
+//! readers ask for those, and for stages, when they meet them.
 
-use crate::key_layout::{COUNTS, HELD_ROWS, NOW, space_of};
-use crate::{Direction, Reader, Span};
+use crate::key_layout::{self, COUNTS, HELD_ROWS, NOW, space_of};
+use crate::{Direction, Reader, Span, Timestamp};
 use bytes::Bytes;
-use store::Wanted;
+use store::{PREFIX_LENGTH, Wanted};
 
 /// Rows of prepared transactions that are fetched with other reads.
 const HELD_ROWS_MAX: u32 = 256;
+/// Rows whose versions a move announces at once, and how many versions of each.
+pub const ANNOUNCED_ROWS: usize = 256;
+const ANNOUNCED_VERSIONS: u32 = 64;
 
 fn name(space: u8, key: &[u8]) -> Bytes {
     [&[space], key].concat().into()
@@ -51,6 +54,20 @@ impl Reader {
     #[must_use]
     pub fn is_remote(&self) -> bool {
         self.view.snapshot().is_remote(self.view.layout().group)
+    }
+
+    /// Announces reads of all versions of these rows, which would take a round trip each.
+    pub fn prefetch_versions<'a>(&self, keys: impl IntoIterator<Item = &'a Bytes>) {
+        if !self.is_remote() {
+            return;
+        }
+        let versions = |key: &Bytes| {
+            let past =
+                |at| key_layout::past(self.view.layout(), key, at).slice(PREFIX_LENGTH - 1..);
+            let (from, to) = (past(Timestamp(u64::MAX)), Span::key(&past(Timestamp(0))).end);
+            [row(key), Wanted::Range { from, to, is_back: false, pairs_max: ANNOUNCED_VERSIONS }]
+        };
+        self.prefetch(keys.into_iter().flat_map(versions).collect());
     }
 
     /// Asks that member for records, and returns before the answer.

@@ -13,6 +13,7 @@ use bytes::Bytes;
 use clocks::{GroupId, LogIndex};
 use mutants::{Bug, Threshold, planted};
 use sql_rows::limits::{MOVED_CHANGES_MAX, MOVES_LEVEL};
+use sql_rows::wanted::ANNOUNCED_ROWS;
 use sql_rows::{
     Command, Holder, MovedRow, Outcome, Place, Reader, ShardCommand, ShardCount, Span, Timestamp,
 };
@@ -465,8 +466,10 @@ impl ShardMover {
         self.unchanged = self.known_until();
         let since = std::mem::replace(&mut self.copied, until);
         let changed = old.changed(&self.span, since)?;
-        for key in changed.iter().take_while(|key| *key < next) {
-            self.count.follow(old, key, [since, until])?;
+        let counted: Vec<&Bytes> = changed.iter().take_while(|key| *key < next).collect();
+        for keys in counted.chunks(ANNOUNCED_ROWS) {
+            old.prefetch_versions(keys.iter().copied());
+            keys.iter().try_for_each(|key| self.count.follow(old, key, [since, until]))?;
         }
         self.changed.extend(changed);
         Ok(self.changed.len())
@@ -475,9 +478,14 @@ impl ShardMover {
     /// Reads some of the changed rows. Returns whether there were any.
     fn load_changed(&mut self, old: &Reader) -> Result<bool, StoreFailure> {
         let (mut rows, mut weight) = (Vec::new(), 0);
-        while weight < chunk_bytes()
-            && let Some(key) = self.changed.pop_front()
-        {
+        for place in (0..self.changed.len()).map(|place| place % ANNOUNCED_ROWS) {
+            if weight >= chunk_bytes() {
+                break;
+            }
+            if place == 0 {
+                old.prefetch_versions(self.changed.iter().take(ANNOUNCED_ROWS));
+            }
+            let Some(key) = self.changed.pop_front() else { break };
             if let Some(row) = old.copy_row(key)? {
                 weight += row.weight();
                 rows.push(row);

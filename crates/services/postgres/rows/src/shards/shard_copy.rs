@@ -8,6 +8,7 @@ use crate::reader::{Direction, Reader};
 use crate::row_counts::RowCounts;
 use crate::shards::shard_command::{MovedRow, StorageCount};
 use crate::span::Span;
+use crate::wanted::ANNOUNCED_ROWS;
 use bytes::Bytes;
 use mutants::Threshold;
 use std::collections::BTreeSet;
@@ -20,14 +21,25 @@ impl Reader {
     /// If the engine fails.
     pub fn copy(&self, span: &Span, bytes: usize) -> Result<(Vec<MovedRow>, bool), StoreFailure> {
         let (mut rows, mut weight) = (Vec::new(), 0);
-        for pair in self.newest_with_pieces(span) {
-            if weight >= bytes {
-                return Ok((rows, false));
+        let mut newest = self.newest_with_pieces(span).peekable();
+        while newest.peek().is_some() {
+            let (mut keys, mut expected) = (Vec::new(), weight);
+            while keys.len() < ANNOUNCED_ROWS
+                && (keys.is_empty() || expected < bytes)
+                && let Some((key, version)) = newest.next().transpose()?
+            {
+                expected += key.len() + version.size().unwrap_or(0);
+                keys.push(key);
             }
-            let (key, _) = pair?;
-            if let Some(row) = self.copy_row(key)? {
-                weight += row.weight();
-                rows.push(row);
+            self.prefetch_versions(&keys);
+            for key in keys {
+                if weight >= bytes {
+                    return Ok((rows, false));
+                }
+                if let Some(row) = self.copy_row(key)? {
+                    weight += row.weight();
+                    rows.push(row);
+                }
             }
         }
         Ok((rows, true))
