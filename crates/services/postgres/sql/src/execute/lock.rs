@@ -43,6 +43,8 @@ struct Lock {
     /// Rows that are still needed.
     wanted: usize,
     ahead: VecDeque<Row>,
+    /// The first lock of those rows that the leader was not asked for.
+    unclaimed: Option<Bytes>,
 }
 
 pub(super) fn open(node: &Node, demand: Demand, context: &mut Context) -> Result<Box<dyn Cursor>> {
@@ -59,6 +61,7 @@ pub(super) fn open(node: &Node, demand: Demand, context: &mut Context) -> Result
         wait: *wait,
         wanted,
         ahead: VecDeque::new(),
+        unclaimed: None,
     }))
 }
 
@@ -107,7 +110,11 @@ impl Lock {
                 RowLock::Update => LockMode::WithKeys,
             };
             let stored = keys.iter().filter(|key| !crate::catalog::temporary::is_key(key));
-            let names: Vec<Bytes> = stored.flat_map(|key| self.claims(key)).collect();
+            let mut names: Vec<Bytes> = stored.flat_map(|key| self.claims(key)).collect();
+            if self.wait == Waiting::Wait {
+                let count = context.locker().claimable_in_order(&names, mode);
+                self.unclaimed = names.drain(count..).next();
+            }
             return context.locker().claim_rows(&names, mode, wait_policy, enough);
         }
         let second = match self.mode {
@@ -138,6 +145,15 @@ impl Lock {
         };
         let open: Vec<Bytes> = keys.iter().filter(is_open).map(|key| second_lock(key)).collect();
         context.locker().claim_rows(&open, second, wait_policy, enough)
+    }
+
+    /// Whether the leader has to be asked before the next row is taken.
+    fn has_reached_unclaimed(&self) -> bool {
+        let Some((name, row)) = self.unclaimed.as_ref().zip(self.ahead.front()) else {
+            return false;
+        };
+        let mut keys = self.keys.iter().filter_map(|at| key_of(row, *at));
+        keys.any(|key| self.claims(&key).contains(name))
     }
 
     /// The names by which the leader is asked for a row.
@@ -205,7 +221,7 @@ impl Lock {
 impl Cursor for Lock {
     fn next(&mut self, context: &mut Context) -> Result<Option<Row>> {
         'rows: loop {
-            if self.ahead.is_empty() {
+            if self.ahead.is_empty() || self.has_reached_unclaimed() {
                 self.read_ahead(context)?;
             }
             let Some(row) = self.ahead.pop_front() else { return Ok(None) };

@@ -90,6 +90,9 @@ impl Locker<'_> {
             return Ok(false);
         }
         if !lacks_claim {
+            if self.is_delegated_after_assumed(key, mode) {
+                self.claim_assumed_rows_early()?;
+            }
             return Ok(self.has_assumed_rows() || self.is_guessing());
         }
         self.raise_lock_failure()?;
@@ -100,6 +103,22 @@ impl Locker<'_> {
             self.claim_assumed_rows()?;
         }
         Ok(true)
+    }
+
+    /// Whether the run has come to a range of a split table whose locks this node gives by itself.
+    /// It has to take this lock before it asks for later ones.
+    fn is_delegated_after_assumed(&self, key: &Bytes, mode: LockMode) -> bool {
+        let Some(last) = self.statement.assumed.wanted.last() else { return false };
+        let (LockName::Row(row), LockName::Row(before)) =
+            (LockName::of(key), LockName::of(&last.key))
+        else {
+            return false;
+        };
+        row.first_chunk::<4>() == before.first_chunk()
+            && mode == last.mode
+            && !self.is_guessing()
+            && !self.held.contains(key)
+            && !self.table.needs_leader(self.owner, key, mode)
     }
 
     /// Comes before much work that a wait would waste. Asks now, unless the statement has restarted

@@ -255,6 +255,27 @@ impl Locker<'_> {
         claimed
     }
 
+    /// How many of these locks a statement that waits may ask for at once.
+    ///
+    /// A node can give the locks of only some rows of a split table. The statement takes such a row
+    /// before it asks for later ones, or `order by … for update` would not prevent deadlocks.
+    pub(crate) fn claimable_in_order(&self, keys: &[Bytes], mode: LockMode) -> usize {
+        let mut untaken = BTreeSet::new();
+        let comes_too_early = |key: &Bytes| {
+            let (LockName::Row(row) | LockName::KeysOf(row)) = LockName::of(key) else {
+                return false;
+            };
+            let storage = row.first_chunk::<4>().copied();
+            if self.table.needs_leader(self.owner, key, mode) {
+                return untaken.contains(&storage) && !self.may_lock_here(key, mode);
+            }
+            untaken.extend((!self.held.contains(key)).then_some(storage));
+            false
+        };
+        let too_early = (keys.len() > 1).then(|| keys.iter().position(comes_too_early));
+        too_early.flatten().unwrap_or(keys.len())
+    }
+
     /// Asks the leader for those locks that the statement knows nothing of yet. If others are
     /// skipped, `enough` of them will do.
     pub(super) fn claim_all(

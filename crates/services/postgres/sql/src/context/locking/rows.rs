@@ -49,21 +49,28 @@ impl Locker<'_> {
         if self.held.len() + keys.len() > LOCKED_ROWS && !self.has_row_sets() {
             return Ok(());
         }
-        if self.has_effects() && self.has_room_for(keys.len()) {
-            let lacking = keys.iter().filter(|key| self.lacks_claim(key, mode));
-            let lacking = lacking.filter(|key| !self.is_in_set(key, mode.into()));
-            let lacking: Vec<Bytes> = lacking.cloned().collect();
-            self.claim_all(&lacking, mode, WaitPolicy::Waits, usize::MAX)?;
-        }
-        for key in keys {
-            if let Err(fail) = self.lock_row(key, mode, Purpose::Write) {
-                if !self.statement.write_conflicts.is_empty() {
-                    self.statement.write_conflicts = keys.to_vec();
+        let (claims_ahead, mut rest) = (self.has_effects() && self.has_room_for(keys.len()), keys);
+        while !rest.is_empty() {
+            let count = if claims_ahead { self.claim_ahead(rest, mode)? } else { rest.len() };
+            for key in rest.split_off(..count).unwrap_or_default() {
+                if let Err(fail) = self.lock_row(key, mode, Purpose::Write) {
+                    if !self.statement.write_conflicts.is_empty() {
+                        self.statement.write_conflicts = keys.to_vec();
+                    }
+                    return Err(fail);
                 }
-                return Err(fail);
             }
         }
         self.claim_assumed_rows_early()
+    }
+
+    /// Asks the leader for the first of these rows at once. Returns how many that covers.
+    fn claim_ahead(&mut self, keys: &[Bytes], mode: LockMode) -> Result<usize> {
+        let count = self.claimable_in_order(keys, mode);
+        let lacking = keys[..count].iter().filter(|key| self.lacks_claim(key, mode));
+        let lacking = lacking.filter(|key| !self.is_in_set(key, mode.into()));
+        let lacking: Vec<Bytes> = lacking.cloned().collect();
+        self.claim_all(&lacking, mode, WaitPolicy::Waits, usize::MAX).map(|()| count)
     }
 
     fn lock_row(&mut self, key: &Bytes, mode: LockMode, purpose: Purpose) -> Result<bool> {

@@ -136,3 +136,33 @@ fn a_statement_whose_keys_differ_in_each_run_ends() {
     assert_eq!(client.query(insert, ""), "INSERT 0 1\n");
     assert!((3..=5).contains(&client.lock_requests), "{}", client.lock_requests);
 }
+
+/// Otherwise a second session could take the skipped row, and then wait behind the first one.
+#[test]
+fn a_node_that_gives_some_locks_of_a_table_takes_them_in_the_order_of_the_statement() {
+    let in_function = "do $$ begin perform setval('children_id_seq', 5); \
+        update parents set n = 1; end $$";
+    for (statement, delegated) in [
+        ("select from parents order by id for update", 1),
+        ("select from parents order by id for update", 2),
+        ("select from parents order by id for share", 2),
+        ("update parents set n = 1", 1),
+        ("update parents set n = 1", 2),
+        (in_function, 2),
+    ] {
+        let mut host = MemoryHost::with_leader_for_writes();
+        let (mut waiter, mut neighbour) = (host.connect(), host.connect());
+        waiter.measure(&format!("{TABLES}; insert into parents values (3, 'c')"));
+        let mut holder = host.another_node().connect();
+        holder.measure("begin; select from parents where id = 3 for update");
+        host.delegate_row(delegated);
+        waiter.measure("begin");
+        assert_eq!(waiter.query(statement, ""), "waits\n", "{statement}");
+        let probe = format!("select from parents where id = {delegated} for update nowait");
+        let answer = neighbour.query(&probe, "");
+        assert!(answer.starts_with("ERROR:  55P03"), "{statement}, {delegated}: {answer}");
+        holder.measure("commit");
+        assert!(!waiter.resume().contains("ERROR"), "{statement}");
+        assert_eq!(waiter.query("commit", ""), "COMMIT\n", "{statement}");
+    }
+}

@@ -26,12 +26,19 @@ pub(super) struct SharedLocks {
     pub(super) asks_for_writes: bool,
     /// All locks are delegated to this node after all.
     pub(super) is_delegate: bool,
+    /// As in a split table, only the locks whose names end with this byte are delegated.
+    pub(super) delegated_ending: Mutex<Option<u8>>,
     pub(super) holders: Mutex<RecentHolders>,
     pub(super) catalogs: Arc<sql::SharedCatalogs>,
     pub(super) statements: Arc<sql::StatementCache>,
 }
 
 impl MemoryHost {
+    /// This node gives the locks of the rows with this small number as their key.
+    pub(crate) fn delegate_row(&self, id: u8) {
+        *self.locks.delegated_ending.lock().unwrap() = Some(id);
+    }
+
     /// The leader cannot tell when it gives locks, as while a transaction is prepared.
     pub(crate) fn hide_grant_times(&self) {
         self.locks.store.lock().unwrap().hides_grant_times = true;
@@ -160,7 +167,9 @@ impl Locks for SharedLocks {
     fn needs_leader(&self, owner: Owner, key: &Bytes, mode: LockMode) -> bool {
         let has = |name| self.table.lock().unwrap().has(owner.0, &name, mode.is_exclusive());
         let mut names = WantedLock { key: key.clone(), mode }.names();
-        self.asks_for_writes && !self.is_delegate && Scope::of(key).is_some() && !names.all(has)
+        let is_delegated =
+            self.is_delegate || key.last().copied() == *self.delegated_ending.lock().unwrap();
+        self.asks_for_writes && !is_delegated && Scope::of(key).is_some() && !names.all(has)
     }
 
     fn lock_if_delegated(
