@@ -178,6 +178,23 @@ def check_deadlock(one: psycopg.Connection, other: psycopg.Connection) -> None:
     rows(one, "rollback")
 
 
+def check_lock_after_wide_commit(one: psycopg.Connection, other: psycopg.Connection) -> None:
+    """A lock counts from its last holder's commit, which the clock of one group may not show."""
+    with ThreadPoolExecutor() as pool:
+        for _ in range(10):
+            rows(one, "begin; select from tenants for share")
+            rows(one, "update tenants set orders = 0 where id = 1")
+            rows(other, "begin")
+            waiting = pool.submit(code_of, other, "update tenants set orders = 0 where id = 4")
+            time.sleep(0.1)
+            rows(one, "commit")
+            equal(waiting.result(20), None)
+            rows(other, "select from tenants where id = 7")
+            # This rules out a replay, which would hide a refused commit.
+            rows(other, "prepare p as select 1; deallocate p")
+            equal(code_of(other, "commit"), None)
+
+
 def a_redirected_session_behaves_as_one_session() -> None:
     with Cluster(*PLACE, 3) as cluster:
         first = cluster.nodes[0]
@@ -191,6 +208,8 @@ def a_redirected_session_behaves_as_one_session() -> None:
             check_blocks(cluster, session)
         check_pipelines(sessions[0])
         check_deadlock(*sessions[:2])
+        for one, other in itertools.pairwise(sessions):
+            check_lock_after_wide_commit(one, other)
         insert = "insert into orders (tenant) values (%s)"
         # The session is dormant at one of these nodes, and idle at the other one.
         for node in cluster.nodes[1:]:

@@ -76,13 +76,21 @@ impl WideBackoff {
 
 impl Context {
     /// Whether a plain statement may be narrow in a transaction of this isolation. Locks of tables
-    /// and advisory locks are checked against timestamps that must hold in all groups.
+    /// and advisory locks are checked against timestamps that must hold in all groups. So are row
+    /// locks whose grants take their time from the next snapshot.
     pub(crate) fn may_be_narrow(&self, isolation: Isolation) -> bool {
         isolation == Isolation::ReadCommitted
             && !self.transaction.catalog_is_changed
             && !self.waits.needs_all_groups
             && !self.locks.holds_tables()
             && !self.locks.holds_advisory()
+            && !self.locks.has_undated_grants()
+    }
+
+    /// Must follow each answer of a keeper. A narrow snapshot's timestamp can lie before the commit
+    /// of a lock's last holder, so it cannot date a grant.
+    pub(super) fn widen_for_grants(&mut self) {
+        self.waits.narrow.needs_wide |= self.locks.has_undated_grants();
     }
 
     /// For work that restarts as a whole. [`Self::end_narrow`] must follow it.

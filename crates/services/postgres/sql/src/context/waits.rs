@@ -280,11 +280,16 @@ impl Context {
         match answer {
             Answer::Done => {}
             Answer::Snapshot(snapshot) => {
-                self.locks.date_grants(snapshot.timestamp());
+                if !matches!(snapshot.scope(), SnapshotScope::Group(_)) {
+                    self.locks.date_grants(snapshot.timestamp());
+                }
                 self.provide_snapshot(snapshot);
             }
             Answer::StaleSnapshot(snapshot) => self.begin_guess(snapshot),
-            Answer::Locks(answer) => self.locker().note_answer(answer),
+            Answer::Locks(answer) => {
+                self.locker().note_answer(answer);
+                self.widen_for_grants();
+            }
             Answer::Activity(activity) => self.statement.activity = Some(Arc::new(*activity)),
             Answer::Statistics(request, others) => self.note_gathered(*request, others),
             Answer::Moved(outcome) => self.statement.moved = Some(outcome.map_err(|error| *error)),

@@ -101,6 +101,11 @@ impl LockManager {
         self.marks.has_inner_statements = true;
     }
 
+    /// Whether the session holds a lock whose [`GrantTime`] is that of the next snapshot.
+    pub(in crate::context) fn has_undated_grants(&self) -> bool {
+        self.marks.undated.iter().any(|key| self.claim_of(key) == Claim::Ours)
+    }
+
     /// The session has got a snapshot that holds all acknowledged transactions.
     pub(in crate::context) fn date_grants(&mut self, snapshot: Timestamp) {
         // A snapshot that has failed has the greatest timestamp.
