@@ -195,6 +195,19 @@ def check_lock_after_wide_commit(one: psycopg.Connection, other: psycopg.Connect
             equal(code_of(other, "commit"), None)
 
 
+def check_queue(node: Node) -> None:
+    """The index lies in the home, whose clock is behind the last change of the jobs."""
+    with connect(node) as session:
+        rows(session, "create table jobs (id int primary key, state text, tries int)")
+        rows(session, "create index on jobs (state)")
+        rows(session, "insert into jobs select generate_series(4, 9), 'new', 0")
+        rows(session, "alter table jobs split at values (4)")
+        take = "select id from jobs where state = 'new' order by id limit 1 for update skip locked"
+        for _ in range(10):
+            rows(session, "update jobs set tries = tries + 1")
+            equal(rows(session, take), [(4,)])
+
+
 def a_redirected_session_behaves_as_one_session() -> None:
     with Cluster(*PLACE, 3) as cluster:
         first = cluster.nodes[0]
@@ -203,6 +216,7 @@ def a_redirected_session_behaves_as_one_session() -> None:
         await_leaders(cluster, 3)
         places = "select count(distinct groupid) from quorate_shards group by tablename, indexname"
         equal(ask(first, places), [(3,)] * 3)
+        check_queue(first)
         sessions = [connect(node) for node in cluster.nodes]
         for session in sessions:
             check_blocks(cluster, session)

@@ -340,6 +340,10 @@ impl Locker<'_> {
             }
             self.refuse_if_reader()?;
         }
+        if wait_policy == WaitPolicy::Skips {
+            // The keeper skips the rows that are newer than the snapshot.
+            unknown.iter().try_for_each(|key| self.check_reach(key))?;
+        }
         // More each time, or many such rows would take a request each.
         let enough = enough.saturating_sub(has).saturating_add(self.statement.claims.passed);
         let locks = unknown.into_iter().map(|key| WantedLock { key, mode }).collect();
@@ -403,15 +407,22 @@ impl Locker<'_> {
         let Some(taken) = self.claims.taken.get(key) else { return Ok(Claim::Unknown) };
         let written = taken.written;
         if written > Timestamp::default() && self.transaction.current()?.timestamp() < written {
-            // The clock of another group says nothing about this row.
-            if let LockName::Row(row) | LockName::KeysOf(row) = LockName::of(key)
-                && matches!(self.transaction.current()?.scope(), SnapshotScope::Group(_))
-            {
-                self.transaction.current()?.check_thread(row)?;
-            }
+            self.check_reach(key)?;
             return Err(self.write_conflict(key));
         }
         Ok(Claim::Ours)
+    }
+
+    /// Restarts the statement unless its snapshot's timestamp holds for the row of this lock. That
+    /// of a narrow snapshot says nothing about other groups.
+    fn check_reach(&mut self, key: &Bytes) -> Result<()> {
+        let transaction = self.transaction.current()?;
+        if let LockName::Row(row) | LockName::KeysOf(row) = LockName::of(key)
+            && matches!(transaction.scope(), SnapshotScope::Group(_))
+        {
+            transaction.check_thread(row)?;
+        }
+        Ok(())
     }
 
     /// Takes one lock. Returns whether the session has it.
