@@ -47,7 +47,7 @@ pub use homes::relays::{OpenRelay, RelayName};
 pub use homes::{Database, DatabaseCatalog, Groups};
 pub use local_group::LocalGroup;
 pub use locks::commit_notices::Announcement;
-pub use locks::{LockEnding, LockOwners, LockWish};
+pub use locks::{LocalWait, LockEnding, LockOwners, LockWish};
 pub use outbox::{Notification, PendingCopy, last_rounds};
 pub use repair::{
     Findings, Forecast, Repair, RepairError, RepairOptions, TornTransactions, UnusedStorages,

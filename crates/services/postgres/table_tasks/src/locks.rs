@@ -13,6 +13,7 @@ pub(crate) mod lock_leader;
 pub(crate) mod lock_recalls;
 mod member_locks;
 
+pub use deadlocks::LocalWait;
 pub(crate) use member_locks::MemberLocks;
 
 use crate::homes::load_balancer;

@@ -4,7 +4,7 @@
 //! Each keeper finds the cycles among its own locks. For the others, a waiting session collects the
 //! waits of all members. The session that has begun to wait last is the victim, so a cycle has one.
 //!
-//! Members answer at different moments. So a keeper's wait counts only if the waiter's member
+//! Members answer at different moments. So a wait counts only if the waiter's member
 //! confirms it, and a cycle only if two collections show the same waits.
 
 use bytes::{BufMut, Bytes, BytesMut};
@@ -13,11 +13,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use store::DecodeError;
 use store::codec::{get_u32, get_u64, put_count};
 
-/// A session that waits at a keeper, as its own member knows it.
+/// A session that waits, as its own member knows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WaitingSession {
-    /// That of the keeper.
-    pub group: GroupId,
+    /// That of the keeper. `None`: the lock is one of its member.
+    pub group: Option<GroupId>,
     /// Milliseconds since 1970. A wrong clock changes only which session is the victim.
     pub since: u64,
 }
@@ -50,7 +50,7 @@ impl WaitGraph {
         let counts = |waiter: u64, keeper: Option<GroupId>| {
             let is_earlier = |it: &WaitingSession| (it.since, waiter) <= (own.since, session);
             let wait = self.waiting.get(&waiter).filter(|wait| is_earlier(wait));
-            keeper.is_none() || wait.map(|wait| wait.group) == keeper
+            wait.is_some_and(|wait| wait.group == keeper)
         };
         let (mut seen, mut open) = (BTreeSet::new(), vec![session]);
         while let Some(next) = open.pop() {
@@ -66,7 +66,7 @@ impl WaitGraph {
     pub fn encode(&self) -> Bytes {
         let mut out = BytesMut::new();
         put_count(&mut out, self.waiting.len());
-        let waiting = self.waiting.iter().map(|(id, it)| (*id, it.since, Some(it.group)));
+        let waiting = self.waiting.iter().map(|(id, it)| (*id, it.since, it.group));
         for (session, other, group) in waiting.chain(self.edges.iter().copied()) {
             out.put_u64(session);
             out.put_u64(other);
@@ -80,15 +80,19 @@ impl WaitGraph {
     pub fn decode(mut answer: Bytes) -> Result<WaitGraph, DecodeError> {
         let (input, mut graph) = (&mut answer, WaitGraph::default());
         for _ in 0..get_u32(input)? {
-            let (session, since, group) = (get_u64(input)?, get_u64(input)?, get_u32(input)?);
-            graph.waiting.insert(session, WaitingSession { group: GroupId(group), since });
+            let (session, since, group) = get_wait(input)?;
+            graph.waiting.insert(session, WaitingSession { group, since });
         }
         while !input.is_empty() {
-            let (waiter, holder, group) = (get_u64(input)?, get_u64(input)?, get_u32(input)?);
-            graph.edges.insert((waiter, holder, (group != 0).then_some(GroupId(group))));
+            graph.edges.insert(get_wait(input)?);
         }
         Ok(graph)
     }
+}
+
+fn get_wait(input: &mut Bytes) -> Result<(u64, u64, Option<GroupId>), DecodeError> {
+    let (session, other, group) = (get_u64(input)?, get_u64(input)?, get_u32(input)?);
+    Ok((session, other, (group != 0).then_some(GroupId(group))))
 }
 
 #[cfg(test)]
@@ -100,7 +104,8 @@ mod tests {
         let (one, other) = (GroupId(16), GroupId(17));
         let wait = |group, since| WaitingSession { group, since };
         WaitGraph {
-            waiting: [(1, wait(one, 20)), (3, wait(other, 10))].into(),
+            waiting: [(1, wait(Some(one), 20)), (2, wait(None, 5)), (3, wait(Some(other), 10))]
+                .into(),
             edges: [(1, 2, Some(one)), (2, 3, None), (3, 1, Some(other))].into(),
         }
     }
@@ -109,15 +114,18 @@ mod tests {
     fn the_last_session_of_a_cycle_is_its_only_victim() {
         let graph = WaitGraph::decode(cycle().encode()).expect("it is whole");
         assert_eq!([1, 2, 3].map(|session| graph.is_victim(session)), [true, false, false]);
+        let mut graph = cycle();
+        graph.waiting.insert(2, WaitingSession { group: None, since: 30 });
+        assert_eq!([1, 2, 3].map(|session| graph.is_victim(session)), [false, true, false]);
     }
 
     #[test]
     fn a_wait_that_has_ended_or_changed_closes_no_cycle() {
         let mut elsewhere = cycle();
-        elsewhere.waiting.insert(3, WaitingSession { group: GroupId(18), since: 10 });
+        elsewhere.waiting.insert(3, WaitingSession { group: Some(GroupId(18)), since: 10 });
         assert!(!elsewhere.is_victim(1));
         let mut later = cycle();
-        later.waiting.insert(3, WaitingSession { group: GroupId(17), since: 15 });
+        later.waiting.insert(3, WaitingSession { group: Some(GroupId(17)), since: 15 });
         assert!(later.is_victim(1));
         later.confirm(&cycle());
         assert!(!later.is_victim(1));

@@ -291,6 +291,7 @@ impl Locker<'_> {
     /// Waits until a lock of this node may be free. A plain statement restarts then.
     fn wait_for(&mut self, key: &Bytes) -> Result<()> {
         self.has_waited = true;
+        self.raise_lock_failure()?;
         // They come later in the statement's order, and the holder may need them.
         let unused = self.unused_claims();
         if !unused.is_empty() && self.are_delegated() {
@@ -298,7 +299,9 @@ impl Locker<'_> {
         }
         self.renew_snapshot();
         self.sequences.note_wait();
-        self.wait(Need::LocalLock(key.clone()))?;
+        if let Answer::Locks(answer) = self.wait(Need::LocalLock(key.clone()))? {
+            self.note_answer(answer);
+        }
         self.waiter.check_interrupt()
     }
 

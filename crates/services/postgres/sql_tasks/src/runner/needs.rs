@@ -121,7 +121,7 @@ impl SessionRunner {
                 return Ok(Answer::Locks(self.lock(client, *request).await));
             }
             Need::Settle => return Ok(Box::pin(self.settle()).await),
-            Need::LocalLock(lock) => self.wait_for(client, &lock).await,
+            Need::LocalLock(lock) => return Ok(self.wait_for(client, &lock).await),
             Need::Sleep { micros } => self.sleep(client, micros).await,
             Need::Memory => self.sleep(client, MEMORY_PAUSE_MILLIS * 1000).await,
             Need::Thread => self.running.thread = Some(Length::Long),

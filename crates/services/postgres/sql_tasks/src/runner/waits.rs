@@ -5,7 +5,7 @@ use crate::client::Client;
 use crate::limits::{ASKS_IN_A_ROW, DEADLOCK_SEARCH, LOCK_WAIT};
 use bytes::Bytes;
 use clocks::Monotonic;
-use sql::{Error, GivenLocks, Guard, Interrupt, LockAnswer, LockRequest, SqlState};
+use sql::{Answer, Error, GivenLocks, Guard, Interrupt, LockAnswer, LockRequest, SqlState};
 use sql_rows::limits::HOMES_LEVEL;
 use sql_transactions::{RowSnapshot, database_guard_key, is_advisory};
 use sql_transactions::{WaitPolicy, guard_key};
@@ -62,11 +62,22 @@ impl SessionRunner {
     }
 
     /// Waits until a lock of this node is free, or for a while.
-    pub(super) async fn wait_for(&mut self, client: &mut impl Client, lock: &Bytes) {
+    pub(super) async fn wait_for(&mut self, client: &mut impl Client, lock: &Bytes) -> Answer {
         self.begin_lock_wait();
         self.tables.give_back(&self.host, &self.commits.attempts).await;
         let limits = self.continued_limits();
-        self.wait(client, limits, self.locks.freed(&*self.host, self.number, lock)).await;
+        let waited = self.running.waiting_since.map(|since| self.host.now().since(since));
+        let _known = self.tables.has_several_keepers(self.number).then(|| {
+            self.tables.begin_local_wait(&*self.host, self.number, waited.unwrap_or_default())
+        });
+        let freed = async {
+            self.locks.freed(&*self.host, self.number, lock).await;
+            Turn::Woken
+        };
+        match self.wait(client, limits, first_of(freed, self.deadlock())).await {
+            Some(Turn::Deadlock) => Answer::Locks(LockAnswer::Deadlock),
+            _ => Answer::Done,
+        }
     }
 
     pub(super) async fn sleep(&self, client: &mut impl Client, micros: u64) {
@@ -206,23 +217,24 @@ impl SessionRunner {
         self.wait(client, limits, self.next_turn(woken)).await.unwrap_or(Turn::Unheard)
     }
 
-    /// A keeper finds only the deadlocks among its own locks.
-    pub(super) async fn next_turn(&self, woken: oneshot::Receiver<()>) -> Turn {
-        let deadlock = async {
-            if self.tables.has_several_keepers(self.number) {
-                self.host.pause(DEADLOCK_SEARCH).await;
-                if Box::pin(self.tables.is_deadlock_victim(&self.host, self.number)).await {
-                    return Turn::Deadlock;
-                }
+    /// Ends if the session has to give up. A keeper finds only the deadlocks among its own locks.
+    async fn deadlock(&self) -> Turn {
+        if self.tables.has_several_keepers(self.number) {
+            self.host.pause(DEADLOCK_SEARCH).await;
+            if Box::pin(self.tables.is_deadlock_victim(&self.host, self.number)).await {
+                return Turn::Deadlock;
             }
-            std::future::pending().await
-        };
+        }
+        std::future::pending().await
+    }
+
+    pub(super) async fn next_turn(&self, woken: oneshot::Receiver<()>) -> Turn {
         let woken = async {
             // The sender is also dropped if the session has to look again.
             let _ = woken.await;
             Turn::Woken
         };
-        self.host.within(LOCK_WAIT, first_of(woken, deadlock)).await.unwrap_or(Turn::Unheard)
+        self.host.within(LOCK_WAIT, first_of(woken, self.deadlock())).await.unwrap_or(Turn::Unheard)
     }
 
     /// A lock of the common keeper passes to the keeper of the database, once that has a home. So

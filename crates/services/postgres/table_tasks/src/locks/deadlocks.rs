@@ -3,16 +3,26 @@
 //!
 //! The sessions of a member share these calls. A member that does not answer adds no waits.
 
-use crate::Tables;
 use crate::limits::LOCK_CALL;
+use crate::{Tables, lock};
 use bytes::Bytes;
-use sql_transactions::WaitGraph;
+use sql_transactions::{WaitGraph, WaitingSession};
 use std::sync::Arc;
+use std::time::Duration;
 use tasks::join::all;
 use tasks::{Host, SharedHost};
 
 /// The first byte of a call for the waits of a member.
 pub(crate) const KIND: u8 = 71;
+
+/// While it exists, other sessions learn that this one waits for a lock of its member.
+pub struct LocalWait(Arc<Tables>, u64);
+
+impl Drop for LocalWait {
+    fn drop(&mut self) {
+        lock(&self.0.locks.local_waits).remove(&self.1);
+    }
+}
 
 impl Tables {
     /// Whether the locks of this session's database lie at several keepers.
@@ -20,7 +30,19 @@ impl Tables {
         self.locks.layout_of(session).is_some_and(|layout| !layout.ranges.is_empty())
     }
 
-    /// Whether a session that waits at a keeper has to give up, to end a deadlock.
+    /// For a session that has `waited` for that lock before.
+    pub fn begin_local_wait(
+        self: &Arc<Tables>,
+        host: &dyn Host,
+        session: u64,
+        waited: Duration,
+    ) -> LocalWait {
+        let since = host.wall_ms().unsigned_abs().saturating_sub(waited.as_millis() as u64);
+        lock(&self.locks.local_waits).insert(session, WaitingSession { group: None, since });
+        LocalWait(Arc::clone(self), session)
+    }
+
+    /// Whether a session that waits has to give up, to end a deadlock.
     pub async fn is_deadlock_victim(&self, host: &SharedHost, session: u64) -> bool {
         let first = self.all_waits(host).await.filter(|graph| graph.is_victim(session));
         let Some(first) = first else { return false };
@@ -45,7 +67,9 @@ impl Tables {
         let local = self.locks.owners.get().map(|owners| owners.waits()).unwrap_or_default();
         let local = local.into_iter().map(|(waiter, holder)| (waiter, holder, None));
         let edges = local.chain(self.keepers.waits()).collect();
-        WaitGraph { waiting: self.locks.waiting(), edges }
+        let mut waiting = self.locks.waiting();
+        waiting.extend(lock(&self.locks.local_waits).iter());
+        WaitGraph { waiting, edges }
     }
 }
 

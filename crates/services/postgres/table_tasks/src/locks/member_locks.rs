@@ -34,6 +34,8 @@ pub(crate) struct MemberLocks {
     /// Who led each group when this member asked last, if that is not known otherwise.
     pub(super) leaders: Mutex<BTreeMap<GroupId, Option<NodeId>>>,
     pub(super) wait_calls: Arc<SharedCalls<(), Arc<WaitGraph>>>,
+    /// The sessions of spread databases that wait for a lock of this member.
+    pub(super) local_waits: Mutex<BTreeMap<u64, WaitingSession>>,
 }
 
 #[derive(Default)]
@@ -549,7 +551,8 @@ impl<'a> Asking<'a> {
         if let (GivenEnd::Held(place), WaitPolicy::Waits) = (given.end, wait_policy) {
             own.waits_for = self.wanted.get(place as usize).cloned();
             if own.waits_for != waited_for || own.wait.is_none_or(|(at, _)| at != site.id()) {
-                own.wait = Some((site.id(), WaitingSession { group: site.group, since: wall_ms }));
+                let wait = WaitingSession { group: Some(site.group), since: wall_ms };
+                own.wait = Some((site.id(), wait));
             }
         }
         // The earlier keepers of a set that it neither has nor waits for have to take it back.

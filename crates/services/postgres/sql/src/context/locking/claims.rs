@@ -442,7 +442,14 @@ impl Locker<'_> {
     }
 
     pub(super) fn note_locks(&mut self, answer: LockAnswer) {
-        let Some(request) = self.statement.claims.asked.take() else { return };
+        let deadlock = || Error::new(state::DEADLOCK_DETECTED, "deadlock detected");
+        let Some(request) = self.statement.claims.asked.take() else {
+            // A cycle through several keepers can also end the wait for a lock of this node.
+            if matches!(answer, LockAnswer::Deadlock) {
+                self.statement.claims.failure = Some(Box::new(deadlock()));
+            }
+            return;
+        };
         let failure = match answer {
             LockAnswer::Given(given) => {
                 self.note_competitors(&given);
@@ -457,7 +464,7 @@ impl Locker<'_> {
                 return self.statement.claims.is_unknown = !takes_range;
             }
             LockAnswer::Refused(error) => error,
-            LockAnswer::Deadlock => Error::new(state::DEADLOCK_DETECTED, "deadlock detected"),
+            LockAnswer::Deadlock => deadlock(),
         };
         self.statement.claims.failure = Some(Box::new(failure));
     }
