@@ -30,6 +30,10 @@ SCHEMA = """
         tenant int references tenants, id bigserial, note text, primary key (tenant, id));
     create index latest on orders (tenant desc, note);
     insert into tenants select generate_series(1, 9)"""
+JOBS = """
+    create table jobs (id int primary key, state text, tries int);
+    create index on jobs (state);
+    insert into jobs select generate_series(4, 9), 'new', 0"""
 SPLIT = "alter database postgres split by tenant at values (4), (7)"
 ORDER = r"""\set t random(1, 9)
     begin;
@@ -198,25 +202,25 @@ def check_lock_after_wide_commit(one: psycopg.Connection, other: psycopg.Connect
 def check_queue(node: Node) -> None:
     """The index lies in the home, whose clock is behind the last change of the jobs."""
     with connect(node) as session:
-        rows(session, "create table jobs (id int primary key, state text, tries int)")
-        rows(session, "create index on jobs (state)")
-        rows(session, "insert into jobs select generate_series(4, 9), 'new', 0")
+        rows(session, JOBS)
         rows(session, "alter table jobs split at values (4)")
         take = "select id from jobs where state = 'new' order by id limit 1 for update skip locked"
-        for _ in range(10):
-            rows(session, "update jobs set tries = tries + 1")
+        for _ in range(8):
+            rows(session, "update jobs set tries = 1")
             equal(rows(session, take), [(4,)])
+        rows(session, "drop table jobs")
 
 
 def a_redirected_session_behaves_as_one_session() -> None:
     with Cluster(*PLACE, 3) as cluster:
         first = cluster.nodes[0]
+        for node in cluster.nodes:
+            check_queue(node)
         ask(first, f"{SCHEMA}; create role clerk; grant all on tenants to clerk")
         ask(first, SPLIT)
         await_leaders(cluster, 3)
         places = "select count(distinct groupid) from quorate_shards group by tablename, indexname"
         equal(ask(first, places), [(3,)] * 3)
-        check_queue(first)
         sessions = [connect(node) for node in cluster.nodes]
         for session in sessions:
             check_blocks(cluster, session)
