@@ -345,6 +345,8 @@ pub enum Bug {
     ClassesOnlyAscii,
     /// A scan that reads backward takes its ranges in ascending order.
     RangesNotReversed,
+    /// The filter of a scan has only the first entries of its index.
+    IndexFilterCutShort,
     /// A merge of ranges goes on although the next entry of one range is not fetched yet.
     MergeIgnoresRange,
     /// A search for ranges misses those that begin before the wanted one.
@@ -436,8 +438,9 @@ impl Bug {
     pub const OF_VALUES: [Bug; 2] = [Bug::InListOfArraysJoined, Bug::ClassesOnlyAscii];
 
     /// Those that generated queries catch, without a simulation.
-    pub const OF_PLANS: [Bug; 5] = [
+    pub const OF_PLANS: [Bug; 6] = [
         Bug::RangesNotReversed,
+        Bug::IndexFilterCutShort,
         Bug::MergeIgnoresRange,
         Bug::CellsNotWidened,
         Bug::LastRowUnchecked,

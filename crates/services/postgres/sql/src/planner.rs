@@ -45,6 +45,7 @@ mod fallible;
 mod fixed_conditions;
 mod functions;
 mod implied;
+mod index_filters;
 mod index_samples;
 mod join_estimates;
 mod join_graph;

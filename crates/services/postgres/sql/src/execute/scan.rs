@@ -6,6 +6,7 @@
 mod blocks;
 mod cell_spans;
 mod decoding;
+mod index_filter;
 mod merged_spans;
 mod nearest;
 mod neighbours;
@@ -25,6 +26,7 @@ pub(crate) use self::blocks::{Blocks, is_selected};
 pub(crate) use self::cell_spans::spans_of_searches;
 use self::decoding::{Decoder, meets_condition, prepare};
 pub(crate) use self::decoding::{large_value, stored_columns, stored_row, whole_bytes, whole_row};
+use self::index_filter::IndexFilter;
 use self::merged_spans::MergedSpans;
 use self::neighbours::Neighbours;
 use super::intersection::{self, Intersection, Method, is_element};
@@ -58,6 +60,7 @@ struct TableScan {
     merged: Option<Box<MergedSpans>>,
     /// They name the rows that follow those of the spans.
     intersections: Vec<Intersection>,
+    filter: Option<IndexFilter>,
     /// Rows, or index entries whose values name rows.
     ready: Fetched,
     /// How many of them were used.
@@ -223,6 +226,7 @@ fn scan_of_spans(
         searched,
         also_searched,
         mut proven,
+        filter,
     } = spans;
     searched.into_iter().chain(also_searched).for_each(|oid| context.tally.of(oid).scans += 1);
     let reader = Reader { check, sees_earlier: context.statement.run.sees_earlier };
@@ -248,6 +252,8 @@ fn scan_of_spans(
     if scan.direction == Direction::Descending && !planted(Bug::RangesNotReversed) {
         spans.reverse();
     }
+    let filter = filter.filter(|_| !spans.is_empty());
+    let filter = filter.map(|spans| IndexFilter::read(spans, reader, context)).transpose()?;
     let cursor = Box::new(TableScan {
         node: if proven.is_empty() { node.clone() } else { proven::without(scan, &proven) },
         reader,
@@ -255,6 +261,7 @@ fn scan_of_spans(
         spans: spans.into(),
         merged,
         intersections,
+        filter: filter.flatten(),
         ready: Fetched::none(),
         position: 0,
         chunk: first_chunk(demand),
@@ -319,7 +326,7 @@ impl TableScan {
                 });
                 self.chunk = next_chunk(self.chunk, &found, context);
             }
-            self.ready = Fetched::Chunk(found);
+            self.ready = Fetched::Chunk(self.filtered(found, context)?);
             return Ok(true);
         }
         while let Some(intersection) = self.intersections.last_mut() {
@@ -332,6 +339,16 @@ impl TableScan {
             self.intersections.pop();
         }
         Ok(false)
+    }
+
+    /// Leaves out the entries whose rows cannot meet the condition.
+    fn filtered(&self, entries: PackedRows, context: &mut Context) -> Result<PackedRows> {
+        let Some(filter) = &self.filter else { return Ok(entries) };
+        context.charge(entries.len())?;
+        let mut admitted = PackedRows::default();
+        let entries = entries.iter().filter(|(_, place)| filter.admits(place));
+        entries.for_each(|(key, place)| admitted.push(key, place));
+        Ok(admitted)
     }
 
     /// Takes further places from the intersection, so that remote rows are fetched together.

@@ -50,6 +50,8 @@ pub(crate) struct Spans {
     pub(super) also_searched: Vec<u32>,
     /// Conjuncts of the scan's condition that hold for each row which meets all clauses.
     pub(super) proven: Vec<usize>,
+    /// Spans of another index. Only the rows that their entries name can meet the condition.
+    pub(super) filter: Option<Vec<Span>>,
 }
 
 impl Spans {
@@ -64,6 +66,7 @@ impl Spans {
             searched,
             also_searched,
             proven,
+            filter: None,
         }
     }
 
@@ -133,6 +136,7 @@ impl Spans {
                 let spans = without_overlaps(spans);
                 Ok(Self { spans, searches, repeats: true, ..Self::searching(searched) })
             }
+            Access::Both { access, filter } => Self::of_both(table, access, filter, context),
             Access::Guarded { guards, access, otherwise } => {
                 if guards.iter().all(|guard| guard.holds(&context.statement.run.parameters)) {
                     return Self::of(table, access, context);
@@ -161,6 +165,23 @@ impl Spans {
                 }
             }
         }
+    }
+
+    fn of_both(
+        table: &Relation,
+        access: &Access,
+        filter: &Access,
+        context: &mut Context,
+    ) -> Result<Self> {
+        let mut spans = Self::of(table, access, context)?;
+        // No row may come to a bound that fails.
+        let filter = unless_refused(Self::of(table, filter, context))?;
+        let has_entries = |spans: &Self| spans.searched != Some(table.oid);
+        if let Some(filter) = filter.filter(|filter| has_entries(filter) && has_entries(&spans)) {
+            spans.also_searched.extend(filter.searched);
+            spans.filter = Some(filter.spans);
+        }
+        Ok(spans)
     }
 
     fn of_blocks(table: &Relation, values: &[Expr], context: &mut Context) -> Result<Self> {

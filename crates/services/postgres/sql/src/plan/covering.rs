@@ -43,6 +43,7 @@ impl Covering {
             | Access::Keys(_)
             | Access::Inverted(_)
             | Access::Union(_)
+            | Access::Both { .. }
             | Access::Nearest(_)
             | Access::Blocks(_) => {
                 return None;

@@ -71,6 +71,12 @@ pub(crate) enum Access {
     Blocks(Vec<Expr>),
     /// Those that any of these finds, each row once.
     Union(Vec<Access>),
+    /// Those that both of these secondary indexes find, in the order of the first one.
+    Both {
+        access: Box<Access>,
+        /// The scan reads its entries when it begins, and fetches no rows that they do not name.
+        filter: Box<Access>,
+    },
     /// Depends on parameters, which are known when the scan begins.
     Guarded {
         guards: Vec<Guard>,
@@ -250,6 +256,7 @@ macro_rules! expressions {
                 all.extend(IntoIterator::into_iter(accesses).flat_map(Access::$method));
             }
             Access::Guarded { access, otherwise, .. }
+            | Access::Both { access, filter: otherwise }
             | Access::Counted { access, otherwise, .. } => {
                 all.extend(access.$method());
                 all.extend(otherwise.$method());

@@ -121,6 +121,7 @@ impl Planner<'_> {
         };
         let Order { sorted, direction, .. } = best.order;
         let others = candidates.iter().filter(|one| !std::ptr::eq(*one, best)).collect();
+        let choice = self.with_filter(choice, &scan, best, &candidates)?;
         let Choice { access, estimate, .. } = self.with_late_bounds(choice, others, count);
         let scan = Scan { access, direction, order: goal.order[..sorted].to_vec(), ..scan };
         Ok(self.planned(Arc::new(Node::Scan(scan)), estimate, sorted))
@@ -354,7 +355,11 @@ impl Planner<'_> {
                 let entries = self.rows_in(table.storage)? * NARROW_SHARE;
                 return Ok(Reading { spans: 1.0, entries, cost: seek + entries });
             }
-            Access::All | Access::Guarded { .. } | Access::Counted { .. } | Access::Nearest(_) => {
+            Access::All
+            | Access::Guarded { .. }
+            | Access::Counted { .. }
+            | Access::Both { .. }
+            | Access::Nearest(_) => {
                 let entries = self.rows_in(table.storage)?;
                 return Ok(Reading { spans: 1.0, entries, cost: seek + entries.max(UNKNOWN_ROWS) });
             }

@@ -160,6 +160,10 @@ fn of_scan(scan: &Scan, access: &Access) -> Step {
             let below = accesses.iter().map(|access| of_scan(scan, access)).collect();
             return Step::on("Bitmap Heap Scan", table, vec![Step::new("BitmapOr", below)]);
         }
+        Access::Both { access, filter } => {
+            let below = vec![of_scan(scan, access), of_scan(scan, filter)];
+            return Step::on("Bitmap Heap Scan", table, vec![Step::new("BitmapAnd", below)]);
+        }
         Access::Inverted(searches) if searches.iter().any(|one| one.index != searches[0].index) => {
             let of_index = searches.chunk_by(|one, next| one.index == next.index);
             let below = of_index.map(|own| of_scan(scan, &Access::Inverted(own.to_vec())));

@@ -65,6 +65,24 @@ fn a_batch_of_rows_shows_own_writes_and_depends_only_on_those_that_are_taken() {
 }
 
 #[test]
+fn a_second_index_spares_the_rows_that_it_does_not_name() {
+    let mut host = MemoryHost::default();
+    let (mut client, mut other) = (connect(&mut host), host.connect());
+    let query = "select sum(cents) from orders where shop < 10 and id between 1000 and 1200";
+    let reads = reads_of(&mut client, query, (1050..1060).chain([1200]).sum());
+    assert_eq!(reads.gets, 11, "{reads:?}");
+    assert!(client.measure(&format!("explain {query}")).0.contains("BitmapAnd"));
+    // Each change makes a row match that the scan has not fetched.
+    for change in ["shop = 3 where id = 1100", "id = 1000 where id = 3"] {
+        other.measure("delete from orders where id = 1000");
+        client.measure("begin isolation level serializable; insert into users values (0, 0)");
+        client.measure(query);
+        other.measure(&format!("update orders set {change}"));
+        assert!(client.query("commit", "").contains("40001"), "{change}");
+    }
+}
+
+#[test]
 fn a_join_searches_its_index_in_key_order_and_once_for_equal_keys() {
     let mut client = connect(&mut MemoryHost::default());
     let from = "from users u left join orders o on o.id = u.next";
