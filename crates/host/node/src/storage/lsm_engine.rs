@@ -14,6 +14,7 @@
 //! Not here: the meaning of keys (`store`), when to flush (`replica`).
 
 mod backpressure;
+mod block_cache;
 mod checks;
 mod cursor;
 mod edge;
@@ -39,9 +40,10 @@ use crate::storage::damage::DamageLog;
 use crate::storage::private_files::{close_to_others, create_directory};
 use crate::storage::write_behind;
 use backpressure::ExtraFlusher;
+use block_cache::BlockCache;
 use bytes::Bytes;
 use clocks::GroupId;
-use idle_cleanup::IdleCleanup;
+use idle_cleanup::{IdleCleanup, ReadCounts};
 use lsm_tree::config::RestartIntervalPolicy;
 use lsm_tree::{AbstractTree, AnyTree, Cache, DescriptorTable, SequenceNumberCounter};
 use memtable::{Change, Memtable};
@@ -104,6 +106,8 @@ const TABLES: &str = "tables";
 
 /// The cache of records gets one part in so many of `cache_bytes`, and blocks get the rest.
 const RECORD_CACHE_PART: u64 = 4;
+/// The same for the blocks that the library reads by itself, as when it looks for unused values.
+const TREE_CACHE_PART: u64 = 32;
 
 /// Within a block, every so many keys is whole, and a look reads on from there. Against the tree's
 /// 16, a look takes 13 % fewer instructions, and rows of 125 bytes take 4 % more space.
@@ -136,7 +140,9 @@ struct Shared {
     /// Holds only tables; the tree's own memtable stays empty.
     tree: AnyTree,
     values: ValueFiles,
+    blocks: Arc<BlockCache>,
     records: RecordCache,
+    reads: ReadCounts,
     damage: Arc<DamageLog>,
     /// Set if a read has failed in a table that is not known yet: a key near the place.
     suspect: Mutex<Option<Bytes>>,
@@ -216,8 +222,10 @@ impl LsmEngine {
         let sequence = SequenceNumberCounter::new(1);
         let visible = SequenceNumberCounter::default();
         let record_bytes = limits.cache_bytes / RECORD_CACHE_PART;
+        let tree_bytes = limits.cache_bytes / TREE_CACHE_PART;
+        let blocks = Arc::new(BlockCache::new(limits.cache_bytes - record_bytes - tree_bytes));
         let tree = lsm_tree::Config::new(directory, sequence.clone(), visible)
-            .use_cache(Arc::new(Cache::with_capacity_bytes(limits.cache_bytes - record_bytes)))
+            .use_cache(Arc::new(Cache::with_capacity_bytes(tree_bytes)))
             .data_block_restart_interval_policy(RestartIntervalPolicy::all(RESTART_INTERVAL))
             .use_descriptor_table(Some(Arc::new(DescriptorTable::new(limits.open_files))))
             .with_compaction_filter_factory(Some(Arc::new(RoomCheck::of(directory, &limits))))
@@ -225,12 +233,14 @@ impl LsmEngine {
             .map_err(|error| checks::failed_to_open(directory, error, &damage))?;
         sequence.fetch_max(tree.get_highest_persisted_seqno().map_or(1, |highest| highest + 1));
         let values = ValueFiles::open(directory, &tree, Arc::clone(&damage))?;
-        let tables = TableSet::of(&tree, &[]);
+        let tables = TableSet::of(&tree, &blocks, &[]);
         let snapshots = Snapshots { memtable: Arc::default(), tables, open: BTreeMap::new() };
         let shared = Arc::new(Shared {
             tree,
             values,
+            blocks,
             records: RecordCache::new(record_bytes),
+            reads: ReadCounts::default(),
             damage,
             suspect: Mutex::default(),
             limits,
@@ -330,7 +340,9 @@ impl Engine for LsmEngine {
     }
 
     fn memory(&self) -> EngineMemory {
-        let cache_bytes = self.shared.tree.tree_config().cache.size() + self.shared.records.bytes();
+        let Shared { tree, blocks, records, .. } = &*self.shared;
+        let cache_bytes =
+            tree.tree_config().cache.size() + blocks.current().size() + records.bytes();
         EngineMemory { cache_bytes, buffer_bytes: self.shared.memtable().bytes() }
     }
 

@@ -53,6 +53,9 @@ pub(super) struct Cursor {
     passed: Option<(Source, Bytes)>,
     /// How many lookups in a row had ascending keys.
     ascending_lookups: usize,
+    /// Since it last rested: the keys with values that it has found, and the deleted ones.
+    found: u64,
+    deleted: u64,
 }
 
 /// The position in each run.
@@ -96,12 +99,15 @@ impl Cursor {
         while let Some(&first) = self.queue.first() {
             self.position.set(Edge::before(self.heads.key(runs, first)));
             if self.direction == Direction::Ascending && self.heads.value(runs, first).is_some() {
+                self.found += 1;
                 return Ok(true);
             }
             self.pass_key(runs)?;
             if self.direction == Direction::Descending && self.passed.is_some() {
+                self.found += 1;
                 return Ok(true);
             }
+            self.deleted += 1;
         }
         Ok(false)
     }
@@ -164,10 +170,15 @@ impl Cursor {
         self.ascending_lookups
     }
 
+    /// How many deleted keys the range has had so far, if they were most of its keys.
+    pub(super) fn wasted_steps(&self) -> u64 {
+        if self.deleted > self.found { self.deleted } else { 0 }
+    }
+
     /// Ends the range, and gives up what is too large to keep for the next one.
     pub(super) fn rest(&mut self, runs: Runs<'_>) {
         self.queue.clear();
-        self.passed = None;
+        (self.passed, self.found, self.deleted) = (None, 0, 0);
         self.heads.tables.iter_mut().zip(runs.tables).for_each(|(head, run)| head.rest(run));
     }
 

@@ -105,6 +105,14 @@ impl RecordCache {
         }
     }
 
+    /// Drops all records, and frees their memory.
+    pub(super) fn clear(&self) {
+        for shard in &self.shards {
+            let mut shard = lock(shard);
+            (shard.records, shard.bytes, shard.added) = (HashTable::new(), 0, 0);
+        }
+    }
+
     /// Approximate size in memory.
     pub(super) fn bytes(&self) -> u64 {
         self.shards.iter().map(|shard| lock(shard).bytes as u64).sum()

@@ -71,6 +71,7 @@ impl LsmSnapshot {
     }
 
     fn keep_cursor(&self, mut cursor: Box<Cursor>) {
+        self.shared.reads.note(cursor.wasted_steps());
         cursor.rest(self.runs());
         if let Some(free) = lock(&self.idle).iter_mut().find(|place| place.is_none()) {
             *free = Some(cursor);
@@ -94,6 +95,7 @@ impl EngineSnapshot for LsmSnapshot {
         let (hashed, flushes) = (self.memtable.hashed(key), self.memtable.flushes());
         let records = &self.shared.records;
         if let Some(value) = self.memtable.get(hashed).or_else(|| records.get(hashed, flushes)) {
+            self.shared.reads.note(0);
             return Ok(value);
         }
         let mut cursor = self.take_cursor(Edge::before(key));

@@ -1,4 +1,4 @@
-//! Table reader: loads the blocks of one table, through the library's caches of blocks and files.
+//! Table reader: loads the blocks of one table, through the caches of blocks and files.
 //!
 //! The index of a table names its data blocks. It is one block, or is cut into *partitions*, which
 //! a top-level block names. Here an index of one block counts as the only partition. The Bloom
@@ -6,6 +6,7 @@
 //!
 //! Not here: what is in a block (`table_block`), and positions (`run_cursor`).
 
+use super::block_cache::BlockCache;
 use super::edge::Edge;
 use super::table_block::Block;
 use lsm_tree::file_accessor::FileAccessor;
@@ -13,12 +14,13 @@ use lsm_tree::table::block::BlockType;
 use lsm_tree::table::filter::block::FilterBlock;
 use lsm_tree::table::{self, BlockHandle};
 use lsm_tree::{CompressionType, Error, GlobalTableId, Result, Table};
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 pub(super) struct TableReader {
     table: Table,
     id: GlobalTableId,
     files: FileAccessor,
+    blocks: Arc<BlockCache>,
     /// The library keeps the same blocks outside its cache, but does not show them.
     top_index: OnceLock<Block>,
     top_filter: OnceLock<Block>,
@@ -30,8 +32,14 @@ pub(super) fn well_formed<T>(decoded: Option<T>) -> Result<T> {
 }
 
 impl TableReader {
-    pub(super) fn new(table: Table, id: GlobalTableId, files: FileAccessor) -> TableReader {
-        TableReader { table, id, files, top_index: OnceLock::new(), top_filter: OnceLock::new() }
+    pub(super) fn new(
+        table: Table,
+        id: GlobalTableId,
+        files: FileAccessor,
+        blocks: Arc<BlockCache>,
+    ) -> TableReader {
+        let (top_index, top_filter) = Default::default();
+        TableReader { table, id, files, blocks, top_index, top_filter }
     }
 
     pub(super) fn id(&self) -> lsm_tree::TableId {
@@ -118,12 +126,12 @@ impl TableReader {
     }
 
     fn load(&self, handle: BlockHandle, kind: BlockType) -> Result<table::Block> {
-        let TableReader { table, id, files, .. } = self;
+        let TableReader { table, id, files, blocks, .. } = self;
         // The library allocates before it reads. The metadata is a table's last block.
         let end = handle.offset().checked_add(u64::from(handle.size()));
         well_formed(end.filter(|end| *end <= *table.regions.metadata.offset()))?;
         // The library is built without compression.
         let plain = CompressionType::None;
-        table::util::load_block(*id, &table.path, files, &table.cache, &handle, kind, plain)
+        table::util::load_block(*id, &table.path, files, &blocks.current(), &handle, kind, plain)
     }
 }

@@ -6,6 +6,7 @@
 //! Invariants: a flushed table is in the current set before its changes leave the memtable. A
 //! replaced set ends on the background thread, so no reader deletes files.
 
+use super::block_cache::BlockCache;
 use super::run_cursor::Tables;
 use super::table_reader::TableReader;
 use super::{Shared, lock};
@@ -27,7 +28,11 @@ pub(super) type Replaced = (Arc<TableSet>, u64);
 
 impl TableSet {
     /// The tree's present tables. Those that are also in `before` keep their readers.
-    pub(super) fn of(tree: &AnyTree, before: &[Box<Tables>]) -> Arc<TableSet> {
+    pub(super) fn of(
+        tree: &AnyTree,
+        blocks: &Arc<BlockCache>,
+        before: &[Box<Tables>],
+    ) -> Arc<TableSet> {
         let version = tree.current_version();
         let unmerged = version.level(0).map_or(0, |level| level.run_count());
         let bytes = version.iter_levels().map(|level| level.size()).sum();
@@ -38,7 +43,7 @@ impl TableSet {
             Some(reader) => Arc::clone(reader),
             None => {
                 let id = (tree.id(), table.id()).into();
-                Arc::new(TableReader::new(table.clone(), id, files.clone()))
+                Arc::new(TableReader::new(table.clone(), id, files.clone(), Arc::clone(blocks)))
             }
         };
         let runs = version.iter_levels().flat_map(|level| level.iter());
@@ -56,7 +61,7 @@ impl Shared {
     pub(super) fn publish_tables(&self) {
         // Held throughout, so that an older set never replaces a newer one.
         let mut replaced = lock(&self.replaced);
-        let tables = TableSet::of(&self.tree, &self.tables().runs);
+        let tables = TableSet::of(&self.tree, &self.blocks, &self.tables().runs);
         let before = std::mem::replace(&mut lock(&self.snapshots).tables, tables);
         replaced.push((before, self.sequence.get()));
     }

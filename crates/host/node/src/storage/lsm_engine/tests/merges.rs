@@ -1,7 +1,7 @@
 //! What merges rewrite.
 
 use super::*;
-use idle_cleanup::{DELETIONS_MIN, IDLE_TIME};
+use idle_cleanup::{DELETIONS_MIN, IDLE_TIME, RESTING_READS_MAX, WASTED_STEPS_MIN};
 use std::collections::BTreeSet;
 
 const RESTING: u32 = 8_000;
@@ -95,6 +95,41 @@ fn an_idle_engine_frees_the_space_of_many_deletions() {
     assert!(engine.disk_bytes() < full / 5, "{} of {full} bytes are left", engine.disk_bytes());
     assert_eq!(everything(&*engine.snapshot()), left);
     assert!(!cleans_up_after(&engine, IDLE_TIME), "nothing is left to gain");
+}
+
+#[test]
+fn a_range_that_scans_find_mostly_deleted_is_rewritten() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let (engine, _) = resting(directory.path());
+    change(&engine, (0..600).filter(|number| number % 10 > 0).map(|number| (number, None)));
+    let scan = |end: u32, times: u64| {
+        let snapshot = LsmSnapshot::open(&engine.shared);
+        let count = |_| snapshot.scan(Bound::Unbounded, Bound::Excluded(&numbered(end))).count();
+        (0..times).map(count).last()
+    };
+    assert_eq!(scan(1_200, WASTED_STEPS_MIN / 500), Some(660));
+    assert!(!cleans_up_after(&engine, Duration::ZERO), "most of those keys have values");
+    scan(600, WASTED_STEPS_MIN / 1_000);
+    assert!(!cleans_up_after(&engine, Duration::ZERO), "a merge would take longer");
+    scan(600, WASTED_STEPS_MIN / 1_000);
+    assert_eq!(engine.shared.tree.tombstone_count(), 540);
+    assert!(cleans_up_after(&engine, Duration::ZERO));
+    assert_eq!((engine.shared.tree.tombstone_count(), scan(600, 1)), (0, Some(60)));
+}
+
+#[test]
+fn an_idle_engine_empties_its_caches_unless_it_is_read() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let engine = without_merges(directory.path(), EngineLimits { cache_bytes: 8 << 20, ..ROOMY });
+    change(&engine, (0..RESTING).map(|number| (number, Some(vec![7; 400].into()))));
+    let pairs = everything(&*engine.snapshot());
+    let snapshot = engine.snapshot();
+    (0..RESTING_READS_MAX).for_each(|_| _ = snapshot.get(&numbered(1)));
+    cleans_up_after(&engine, IDLE_TIME);
+    assert!(engine.memory().cache_bytes > 3 << 20);
+    cleans_up_after(&engine, IDLE_TIME);
+    assert!(engine.memory().cache_bytes < 64 << 10);
+    assert_eq!(everything(&*snapshot), pairs);
 }
 
 #[test]
