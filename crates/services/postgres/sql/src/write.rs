@@ -25,7 +25,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use sql_transactions::RowSorter;
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::DataType;
 use sql_types::value::datum::{Datum, Row};
@@ -37,6 +36,7 @@ pub(crate) use entries::is_identical;
 pub(crate) use foreign_keys::{DeferredCheck, end_statement};
 pub(crate) use key_checks::Comparison;
 pub(crate) use keys::witness_key;
+pub(crate) use new_entries::NewEntries;
 pub(crate) use prefetch::{Window, prefetch_rows};
 pub(crate) use queue::{Queue, Queued};
 pub(crate) use row_versions::{
@@ -458,16 +458,6 @@ impl TableWriter {
         Ok(true)
     }
 
-    /// Says that no other transaction knows the storages of the table.
-    pub(crate) fn note_new_storages(&self, context: &mut Context) -> Result<()> {
-        let indexes = self.table.stored_indexes().map(|index| index.storage);
-        let transaction = context.transaction()?;
-        indexes
-            .chain([self.table.storage])
-            .for_each(|storage| transaction.note_new_storage(storage));
-        Ok(())
-    }
-
     /// Writes a row that was there in another form, whose references need no check. Its entries are
     /// only collected.
     pub(crate) fn load(
@@ -475,7 +465,7 @@ impl TableWriter {
         old_key: &Bytes,
         row: &[Datum],
         version: Option<u32>,
-        entries: &mut RowSorter,
+        entries: &mut NewEntries,
         context: &mut Context,
     ) -> Result<()> {
         let key = match self.table.primary_key() {

@@ -71,7 +71,7 @@ pub use stamp_counter::{StampCounter, StampRequest};
 pub use tenant_split::{TenantKey, TenantSplit, groups_for};
 pub use transaction::{
     Check, CursorSnapshot, KeySet, OUTBOX_STORAGES, ReadAhead, ReadMark, RowSorter, Savepoint,
-    Transaction,
+    SortedBatch, Transaction,
 };
 pub use two_phase_commit::{TwoPhaseCommit, Verdict};
 pub use wait_graph::{WaitGraph, WaitingSession};

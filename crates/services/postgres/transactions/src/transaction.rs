@@ -37,7 +37,7 @@ use self::key_reads::KeyReads;
 pub use self::key_set::KeySet;
 use self::numbering::Visible;
 pub use self::read_ahead::ReadAhead;
-pub use self::row_sorter::RowSorter;
+pub use self::row_sorter::{RowSorter, SortedBatch};
 use self::runs::SPILLED_BYTES;
 pub use self::staging::OUTBOX_STORAGES;
 use self::write_set::{Pinned, WriteSet};
@@ -129,8 +129,8 @@ impl Transaction {
         self.local = storages;
     }
 
-    /// No other transaction can have rows in this storage. So a get looks for none, and the commit
-    /// does not check it.
+    /// No other transaction knows this storage. So a get looks for no rows there, the commit does
+    /// not check it, and a large transaction ingests its rows.
     pub fn note_new_storage(&mut self, storage: u32) {
         if let Err(place) = self.new_storages.binary_search(&storage) {
             self.new_storages.insert(place, storage);
@@ -440,15 +440,35 @@ impl Transaction {
         self.writes.write(key, Some(value));
     }
 
-    /// Writes many rows of one table, whose keys ascend. They need not pass through memory.
-    pub fn put_sorted(&mut self, rows: Vec<Row>, space: &TempSpace) -> Result<(), SpillError> {
-        let is_local = rows.first().is_some_and(|(key, _)| self.local.contains(&storage_of(key)));
+    /// Writes many rows of one table, in the order of their keys. They need not pass through memory.
+    pub fn put_sorted(
+        &mut self,
+        rows: impl DoubleEndedIterator<Item = Row> + Clone,
+        space: &TempSpace,
+    ) -> Result<(), SpillError> {
+        let first = rows.clone().next();
+        let is_local = first.is_some_and(|(key, _)| self.local.contains(&storage_of(&key)));
         if self.may_stage && !is_local {
             self.has_put = true;
             return self.writes.write_run(rows, space);
         }
-        rows.into_iter().for_each(|(key, value)| self.put(key, value));
+        rows.for_each(|(key, value)| self.put(key, value));
         Ok(())
+    }
+
+    /// Each row that it has put into a storage since a savepoint, in ascending order of keys. A key
+    /// that was put several times comes with all its values.
+    pub fn puts_since(
+        &mut self,
+        savepoint: Savepoint,
+        storage: u32,
+    ) -> impl Iterator<Item = Result<Row, SpillError>> + use<> {
+        let span = Span::prefix(&storage.to_be_bytes());
+        let put = move |Record { key, number, value }| {
+            Some((key, value.filter(|_| number >= savepoint.0)?))
+        };
+        let writes = self.writes.freeze_all_of(storage).within(&span);
+        writes.filter_map(move |write| write.map(put).transpose())
     }
 
     pub fn delete(&mut self, key: Bytes) {

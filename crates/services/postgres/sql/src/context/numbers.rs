@@ -55,7 +55,15 @@ impl Context {
             self.numbers.asked = self.numbers.asked.saturating_add(count);
             return Err(Fail::Pause(Pause::Numbers { least, count, is_for_copy: false }));
         }
+        self.note_new_storages(first..first + taken);
         Ok(result)
+    }
+
+    /// No other transaction knows the storages that have these numbers.
+    fn note_new_storages(&mut self, numbers: Range<u32>) {
+        if let Some(transaction) = &mut self.transaction.rows {
+            numbers.for_each(|number| transaction.note_new_storage(number));
+        }
     }
 
     /// The first of `count` consecutive numbers for another database, none of them below `least`.
@@ -66,7 +74,9 @@ impl Context {
         if reserved.start < least || reserved.end - reserved.start < count {
             return Err(Fail::Pause(Pause::Numbers { least, count, is_for_copy: true }));
         }
-        Ok(reserved.start)
+        let first = reserved.start;
+        self.note_new_storages(first..first + count);
+        Ok(first)
     }
 
     /// See [`Catalog::cluster_number`].

@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use sql_rows::Span;
-use sql_transactions::{Check, Direction, Phase, RowSorter};
+use sql_transactions::{Check, Direction, Phase};
 use sql_types::error::state;
 use sql_types::value::datum::{Datum, Row};
 
@@ -28,7 +28,7 @@ use crate::execute::evaluate::evaluate;
 use crate::execute::{self, RowSpool, stored_row};
 use crate::outcome::{Fail, Result};
 use crate::plan::{Expr, Node};
-use crate::write::{TableWriter, kept_version};
+use crate::write::{NewEntries, TableWriter, kept_version};
 
 /// Rows that one read fetches.
 const CHUNK: usize = 200;
@@ -133,7 +133,6 @@ pub(super) fn insert_all(
 ) -> Result<usize> {
     let rows = RowSpool::default().fill(execute::open(query, context)?.as_mut(), context)?;
     let (count, mut rows) = (rows.len(), rows.into_rows());
-    writer.note_new_storages(context)?;
     for number in 0.. {
         let Some(row) = rows.next_row()? else { break };
         context.charge(4)?;
@@ -189,12 +188,9 @@ fn change_rows(context: &mut Context, before: &Relation, work: &Work) -> Result<
     }
     let writer = writer_of_older_rows(context, &table)?;
     context.note_written_table(table.oid);
-    if work.rewrite && table.storage != before.storage {
-        writer.note_new_storages(context)?;
-    }
     // A table may refer to itself, so its entries come first.
     let has_entries = work.rewrite || !work.new_indexes.is_empty();
-    let (mut entries, mut number) = (RowSorter::default(), 0);
+    let (mut entries, mut number) = (NewEntries::default(), 0);
     each_row(context, before, check, |context, key, value| {
         context.report(if work.rewrite { Phase::Rewriting } else { Phase::Indexing }, number);
         number += 1;

@@ -42,7 +42,7 @@ const STORAGE_BYTES: usize = 4;
 pub(super) struct Entry {
     pub(super) key: Bytes,
     /// No other row may have this key.
-    unique: bool,
+    pub(super) unique: bool,
 }
 
 impl IndexWriter {

@@ -1,11 +1,13 @@
-//! New entries: those of indexes whose storages are new. They are sorted once, and then written.
+//! New entries: those of indexes whose storages are new. They are written in sorted batches.
 //!
 //! No other transaction knows such a storage, so nothing is read or locked: duplicates are
 //! neighbours in the sorted entries.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use sql_rows::limits::STORAGE_BYTES;
-use sql_transactions::{Check, Phase, Row, RowSorter};
+use sql_transactions::{Check, Phase, Row, RowSorter, Savepoint};
 use sql_types::value::datum::Datum;
 
 use super::TableWriter;
@@ -13,8 +15,30 @@ use crate::context::Context;
 use crate::execute::{row_key, stored_row};
 use crate::outcome::Result;
 
-/// Sorted entries go to the transaction in batches of about so many bytes.
-const BATCH_BYTES: usize = 1 << 20;
+#[derive(Default)]
+pub(crate) struct NewEntries {
+    batch: RowSorter,
+    /// The transaction's writes before the first batch.
+    began: Option<Savepoint>,
+    /// Those with entries whose keys do not name their rows.
+    unique_storages: BTreeSet<u32>,
+}
+
+impl NewEntries {
+    fn write_batch(&mut self, context: &mut Context) -> Result<()> {
+        let (is_large, batch) = (self.batch.is_large(), self.batch.take_sorted());
+        context.charge(batch.rows().len())?;
+        self.began.get_or_insert(context.transaction()?.savepoint());
+        if is_large {
+            let space = context.temp_space()?;
+            return Ok(context.transaction()?.put_sorted(batch.rows(), &space)?);
+        }
+        for (key, place) in batch.rows() {
+            context.transaction()?.put(key, place);
+        }
+        Ok(())
+    }
+}
 
 impl TableWriter {
     /// Adds a row's entries in some indexes, or in all.
@@ -23,47 +47,48 @@ impl TableWriter {
         indexes: Option<&[u32]>,
         key: &Bytes,
         row: &[Datum],
-        entries: &mut RowSorter,
+        entries: &mut NewEntries,
         context: &mut Context,
     ) -> Result<()> {
-        let place = Bytes::copy_from_slice(&key[STORAGE_BYTES..]);
+        let place = &key[STORAGE_BYTES..];
         for writer in self.secondary() {
             if indexes.is_none_or(|indexes| indexes.contains(&writer.index.oid)) {
-                let own = writer.entries(row, &place, context)?;
-                own.into_iter().for_each(|entry| entries.push(entry.key, place.clone()));
+                for entry in writer.entries(row, place, context)? {
+                    entries.batch.push(&entry.key, place);
+                    if entry.unique {
+                        entries.unique_storages.insert(writer.index.storage);
+                    }
+                }
             }
         }
-        if entries.is_full() {
-            entries.spill(&context.temp_space()?)?;
+        if entries.batch.is_full() {
+            entries.write_batch(context)?;
         }
         Ok(())
     }
 
-    /// Writes what was collected. The rows must have been written.
-    pub(crate) fn write_collected(&self, entries: RowSorter, context: &mut Context) -> Result<()> {
-        let is_large = entries.is_spilled();
-        let (mut batch, mut bytes, mut last) = (Vec::new(), 0, None::<Row>);
-        for (number, entry) in entries.into_sorted().enumerate() {
-            let (key, place) = entry?;
-            context.charge(1)?;
-            context.report(Phase::Indexing, number);
-            match last.replace((key.clone(), place.clone())).filter(|(last, _)| *last == key) {
-                Some((_, other)) if other == place => continue,
-                Some(_) => self.refuse_second(&key, &place, context)?,
-                None => {}
-            }
-            if !is_large {
-                context.transaction()?.put(key, place);
-                continue;
-            }
-            bytes += key.len() + place.len();
-            batch.push((key, place));
-            if bytes >= BATCH_BYTES {
-                put_sorted(std::mem::take(&mut batch), context)?;
-                bytes = 0;
+    /// Writes the rest of what was collected, and refuses duplicates. The rows must have been
+    /// written.
+    pub(crate) fn write_collected(
+        &self,
+        mut entries: NewEntries,
+        context: &mut Context,
+    ) -> Result<()> {
+        entries.write_batch(context)?;
+        let Some(began) = entries.began else { return Ok(()) };
+        for storage in entries.unique_storages {
+            let mut last = None::<Row>;
+            for (number, entry) in context.transaction()?.puts_since(began, storage).enumerate() {
+                let (key, place) = entry?;
+                context.charge(1)?;
+                context.report(Phase::Indexing, number);
+                if let Some((_, other)) = last.filter(|last| last.0 == key && last.1 != place) {
+                    self.refuse_second(&key, &other.max(place.clone()), context)?;
+                }
+                last = Some((key, place));
             }
         }
-        put_sorted(batch, context)
+        Ok(())
     }
 
     /// Names the values of the second row that has a unique entry.
@@ -75,12 +100,4 @@ impl TableWriter {
             self.secondary().filter(|one| entry.starts_with(&one.index.storage.to_be_bytes()));
         own.try_for_each(|writer| self.refuse_duplicate(writer, &row, context))
     }
-}
-
-fn put_sorted(entries: Vec<Row>, context: &mut Context) -> Result<()> {
-    if entries.is_empty() {
-        return Ok(());
-    }
-    let space = context.temp_space()?;
-    Ok(context.transaction()?.put_sorted(entries, &space)?)
 }

@@ -1,79 +1,121 @@
-//! Row Sorter: an external merge sort of rows by their keys, for the entries of a new index.
-
-use std::sync::Arc;
+//! Row Sorter: sorts the entries of a new index in memory, one batch at a time.
+//!
+//! Each batch becomes a run of the transaction's writes (`runs`), and the commit merges those. So
+//! the two together are an external merge sort that writes most entries once.
 
 use bytes::Bytes;
 use mutants::Threshold;
 
-use super::block::{BlockHandle, OpenFile, Record};
-use super::merge::{Merge, Source};
-use super::run::Run;
-use super::runs::{SPILLED_BYTES, merged};
-use crate::spill::{SpillError, TempSpace};
-use crate::{Direction, Row};
+use super::runs::SPILLED_BYTES;
+use crate::Row;
 
-/// Memory of one row besides its key and value, about.
-const ROW_BYTES: usize = 80;
-/// Runs that are merged at once. Each has one block in memory then.
-const MERGED_RUNS: usize = 1024;
+/// A batch is worth a run of its own from this part of a full one on.
+const LARGE_PART: usize = 8;
 
 #[derive(Default)]
 pub struct RowSorter {
-    memory: Vec<Row>,
-    bytes: usize,
-    /// Those of each level were merged so many times.
-    levels: Vec<Vec<Arc<Run>>>,
-    file: OpenFile,
+    /// Each key, followed by its value.
+    bytes: Vec<u8>,
+    entries: Vec<Entry>,
+}
+
+/// Rows in ascending order of their keys, and then of their values. No two are equal.
+pub struct SortedBatch {
+    bytes: Bytes,
+    entries: Vec<Entry>,
+}
+
+#[derive(Clone, Copy)]
+struct Entry {
+    /// The first bytes of the key, padded with zeros. Most comparisons need no others.
+    prefix: u128,
+    start: usize,
+    key_length: u32,
+    value_length: u32,
+}
+
+impl Entry {
+    fn row(self, bytes: &[u8]) -> (&[u8], &[u8]) {
+        let (key, rest) = bytes[self.start..].split_at(self.key_length as usize);
+        (key, &rest[..self.value_length as usize])
+    }
 }
 
 impl RowSorter {
-    pub fn push(&mut self, key: Bytes, value: Bytes) {
-        self.bytes += ROW_BYTES + key.len() + value.len();
-        self.memory.push((key, value));
+    pub fn push(&mut self, key: &[u8], value: &[u8]) {
+        let length = |part: &[u8]| u32::try_from(part.len()).expect("keys and rows have a limit");
+        let (mut prefix, known) = ([0; size_of::<u128>()], key.len().min(size_of::<u128>()));
+        prefix[..known].copy_from_slice(&key[..known]);
+        self.entries.push(Entry {
+            prefix: u128::from_be_bytes(prefix),
+            start: self.bytes.len(),
+            key_length: length(key),
+            value_length: length(value),
+        });
+        self.bytes.extend_from_slice(key);
+        self.bytes.extend_from_slice(value);
     }
 
-    /// Whether it is time to [spill](RowSorter::spill).
+    /// Whether it is time to [take](RowSorter::take_sorted) the batch.
     #[must_use]
     pub fn is_full(&self) -> bool {
-        Threshold::SpilledWriteBytes.is_exceeded(self.bytes, SPILLED_BYTES)
+        Threshold::SpilledWriteBytes.is_exceeded(self.memory(), SPILLED_BYTES)
     }
 
+    /// Whether the batch belongs in a temporary file, and not in the transaction's memory.
     #[must_use]
-    pub fn is_spilled(&self) -> bool {
-        !self.levels.is_empty()
+    pub fn is_large(&self) -> bool {
+        self.memory() > Threshold::SpilledWriteBytes.of(SPILLED_BYTES / LARGE_PART)
     }
 
-    /// After an error, rows are lost.
-    pub fn spill(&mut self, space: &TempSpace) -> Result<(), SpillError> {
-        let mut records = self.take_memory();
-        for level in 0.. {
-            let run = Run::write(records, &mut self.file, space)?;
-            self.levels.resize_with(self.levels.len().max(level + 1), Vec::new);
-            let runs = &mut self.levels[level];
-            runs.extend((!run.is_empty()).then(|| Arc::new(run)));
-            if !Threshold::MergedRuns.is_reached(runs.len(), MERGED_RUNS) || runs.len() < 2 {
-                break;
+    fn memory(&self) -> usize {
+        self.bytes.len() + size_of_val(&self.entries[..])
+    }
+
+    /// The rows since the last call.
+    pub fn take_sorted(&mut self) -> SortedBatch {
+        let RowSorter { bytes, mut entries } = std::mem::take(self);
+        let order = |one: &Entry, other: &Entry| {
+            one.prefix.cmp(&other.prefix).then_with(|| one.row(&bytes).cmp(&other.row(&bytes)))
+        };
+        // Entries often come in long ascending stretches, which the stable sort makes use of.
+        entries.sort_by(order);
+        entries.dedup_by(|next, last| order(next, last).is_eq());
+        SortedBatch { bytes: bytes.into(), entries }
+    }
+}
+
+impl SortedBatch {
+    /// They share one buffer.
+    pub fn rows(&self) -> impl DoubleEndedIterator<Item = Row> + ExactSizeIterator + Clone {
+        self.entries.iter().map(|entry| {
+            let (key, value) = entry.row(&self.bytes);
+            (self.bytes.slice_ref(key), self.bytes.slice_ref(value))
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+    use std::collections::BTreeSet;
+
+    proptest! {
+        /// Trap: a key that ends in zeros has the same prefix as a shorter one.
+        #[test]
+        fn a_batch_is_the_set_of_its_rows(
+            rows in vec((prop_oneof![Just(0), Just(14)], vec(0..2_u8, 0..4), vec(0..2_u8, 0..2)), 0..40),
+        ) {
+            let (mut sorter, mut model) = (RowSorter::default(), BTreeSet::new());
+            for (zeros, end, value) in rows {
+                let key = [vec![0; zeros], end].concat();
+                sorter.push(&key, &value);
+                model.insert((Bytes::from(key), Bytes::from(value)));
             }
-            self.file.close();
-            records = Box::new(merged(&std::mem::take(runs), &Bytes::new(), BlockHandle::read));
+            prop_assert_eq!(Vec::from_iter(sorter.take_sorted().rows()), Vec::from_iter(model));
+            prop_assert_eq!(sorter.take_sorted().rows().len(), 0);
         }
-        Ok(())
-    }
-
-    /// All rows in ascending order of their keys. Those with equal keys all come.
-    pub fn into_sorted(mut self) -> impl Iterator<Item = Result<Row, SpillError>> {
-        self.file.close();
-        let spilled = Box::new(merged(&self.levels.concat(), &Bytes::new(), BlockHandle::read));
-        let records = Merge::new(vec![self.take_memory(), spilled], Direction::Ascending);
-        records.map(|record| record.map(|one| (one.key, one.value.unwrap_or_default())))
-    }
-
-    fn take_memory(&mut self) -> Source<'static> {
-        let mut rows = std::mem::take(&mut self.memory);
-        self.bytes = 0;
-        rows.sort_by(|(one, _), (other, _)| one.cmp(other));
-        Box::new(
-            rows.into_iter().map(|(key, value)| Ok(Record { key, number: 0, value: Some(value) })),
-        )
     }
 }

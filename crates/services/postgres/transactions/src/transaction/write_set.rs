@@ -269,17 +269,17 @@ impl WriteSet {
     /// Writes rows with ascending keys straight to a temporary file.
     pub(super) fn write_run(
         &mut self,
-        rows: Vec<Row>,
+        rows: impl DoubleEndedIterator<Item = Row> + Clone,
         space: &TempSpace,
     ) -> Result<(), SpillError> {
-        let Some(((first, _), (last, _))) = rows.first().zip(rows.last()) else { return Ok(()) };
+        let ends = rows.clone().next().zip(rows.clone().next_back());
+        let Some(((first, _), (last, _))) = ends else { return Ok(()) };
         if self.memory.range::<Bytes, _>(first..=last).next().is_some() {
-            rows.into_iter().for_each(|(key, value)| self.write(key, Some(value)));
+            rows.for_each(|(key, value)| self.write(key, Some(value)));
             return Ok(());
         }
         let number = self.take_number();
-        let records =
-            rows.into_iter().map(|(key, value)| Record { key, number, value: Some(value) });
+        let records = rows.map(|(key, value)| Record { key, number, value: Some(value) });
         self.runs.add(records, space)?;
         self.merge(space)
     }
@@ -311,6 +311,15 @@ impl WriteSet {
         let wanted = self.memory.iter().filter(|(key, _)| is_wanted(storage_of(key)));
         let memory = wanted.filter_map(|(key, all)| Some(all.visible(self.alive())?.record(key)));
         self.runs.freeze(memory, &self.dead, &is_wanted)
+    }
+
+    /// As [`WriteSet::freeze`], with the earlier writes of the keys in memory too.
+    pub(super) fn freeze_all_of(&mut self, storage: u32) -> Frozen {
+        self.runs.close_file();
+        let Span { start, end } = Span::prefix(&storage.to_be_bytes());
+        let own = self.memory.range(start..end);
+        let memory = own.flat_map(|(key, all)| all.all().map(|version| version.record(key)));
+        self.runs.freeze(memory, &self.dead, |other| other == storage)
     }
 
     /// The last write of each key. None may be spilled.

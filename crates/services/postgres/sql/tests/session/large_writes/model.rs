@@ -127,7 +127,7 @@ impl Pair {
                 let rows: Vec<Row> = rows.take(6).collect();
                 self.writes
                     .extend(rows.iter().map(|(key, value)| (key.clone(), Some(value.clone()))));
-                self.transaction.put_sorted(rows, space).unwrap();
+                self.transaction.put_sorted(rows.into_iter(), space).unwrap();
             }
             19..21 => self.savepoints.push((self.transaction.savepoint(), self.writes.clone())),
             21 => {
