@@ -387,6 +387,14 @@ pub enum Bug {
     LayerUnchecked,
     /// A late entry opens a discarded stage again.
     StageReopened,
+    /// A discarded stage leaves the rows that it has ingested.
+    IngestedRowsKept,
+    /// A member that restarts or installs a snapshot forgets which storages are being ingested.
+    ClaimsForgotten,
+    /// Readers find ingested rows before their commit.
+    UnpublishedRowsRead,
+    /// A move misses the rows of a storage that was published behind its copy.
+    PublicationMissed,
     /// A merge of spilled writes forgets which were rolled back.
     DeadWritesMerged,
     /// A concurrent index build does not rely on the rows that it reads.
@@ -469,7 +477,7 @@ impl Bug {
     ];
 
     /// Those that a simulation catches.
-    pub const ALL: [Bug; 149] = [
+    pub const ALL: [Bug; 150] = [
         Bug::VoteBeforeSync,
         Bug::StaleWriteCounts,
         Bug::LeaseFromReply,
@@ -619,6 +627,7 @@ impl Bug {
         Bug::CopyAnswersEarly,
         Bug::FetchedRowOutlivesView,
         Bug::IndexBeforeGrant,
+        Bug::ClaimsForgotten,
     ];
 }
 

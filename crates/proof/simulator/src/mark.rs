@@ -161,6 +161,8 @@ marks! {
     CommittedBacklog,
     /// Committed: rows are reserved for a transaction that was refused again and again.
     CommittedReservation,
+    /// Committed: rows of a new table or index are ingested.
+    CommittedIngestion,
     /// Committed: a part of a transaction over several groups is prepared.
     CommittedPreparation,
     /// Committed: the decision of such a transaction.

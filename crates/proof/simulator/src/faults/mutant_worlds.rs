@@ -265,6 +265,13 @@ fn shape_for_tasks(bug: Bug, swarm: &mut Swarm) {
         }
         Bug::CommitNotRechecked | Bug::EarlierHolderMissed => swarm.faults.clear(),
         Bug::IndexBeforeGrant => late_appliers(swarm),
+        Bug::ClaimsForgotten => {
+            // A migration ingests its rows in many entries, and members restart between them.
+            swarm.thresholds.insert(Threshold::StagedKeys, 2);
+            (swarm.nodes, swarm.downtime_max) = (3, 100 * MILLISECOND);
+            swarm.faults.clear();
+            often(swarm, &[(FaultKind::Kill, 1_500)]);
+        }
         Bug::MigrationUnchecked | Bug::SharedLocksUnmarked => {
             // A process outlives its stall, and then commits.
             swarm.faults.clear();

@@ -149,7 +149,9 @@ impl Workload for Sql {
 pub(crate) fn features_of(bug: Bug) -> &'static [Feature] {
     match bug {
         Bug::MigrationUnchecked => &[Feature::SQL, Feature::STALLED_MIGRATIONS],
-        Bug::RowLocksNotHandedOver | Bug::CommitNotRechecked => &[Feature::SQL],
+        Bug::RowLocksNotHandedOver | Bug::CommitNotRechecked | Bug::ClaimsForgotten => {
+            &[Feature::SQL]
+        }
         Bug::FeedMarkUnchecked
         | Bug::FeedCopyUnchecked
         | Bug::UncopiedRowsSend

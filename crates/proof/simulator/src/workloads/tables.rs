@@ -175,6 +175,7 @@ fn mark_of(command: &sql_rows::Command) -> Mark {
     match command {
         sql_rows::Command::Commit(commit) if adds_to_a_backlog(commit) => Mark::CommittedBacklog,
         sql_rows::Command::Commit(_) => Mark::CommittedRows,
+        sql_rows::Command::Stage(sql_rows::StageCommand::Ingest(_)) => Mark::CommittedIngestion,
         sql_rows::Command::Part { .. } | sql_rows::Command::Stage(_) => Mark::CommittedPart,
         sql_rows::Command::MoveHorizon(_) | sql_rows::Command::Hold { .. } => {
             Mark::CommittedHorizon

@@ -269,6 +269,8 @@ macro_rules! recorded {
                 Mutant::Core(Bug::SourceDeletesEarly), 0, "a range has one owner, and moves whole";
             fn a_migration_without_its_check_is_caught() =
                 Mutant::Core(Bug::MigrationUnchecked), 3, "what SQL acknowledges is there once";
+            fn an_ingestion_that_a_restart_forgets_is_caught() =
+                Mutant::Core(Bug::ClaimsForgotten), 1, AGREE;
             fn row_locks_that_a_delegate_keeps_to_itself_are_caught() =
                 Mutant::Core(Bug::RowLocksNotHandedOver), 0, "one writer holds a row at a time";
             fn a_commit_that_is_not_checked_again_is_caught() =

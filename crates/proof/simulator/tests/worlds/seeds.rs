@@ -2,7 +2,8 @@
 //! New ones run in `cargo xtask deep seeds` and by `quorate sim`.
 
 use simulator::{
-    Feature, FeatureDraw, Mark, Options, Plan, Profile, ThresholdChoice, run_seed, run_seeds,
+    Feature, FeatureDraw, Mark, Options, Plan, Profile, Threshold, ThresholdChoice, run_seed,
+    run_seeds,
 };
 use std::collections::BTreeSet;
 
@@ -163,6 +164,21 @@ fn migrations_lose_no_write() {
         assert!(report.marks.count(mark) > 0, "{mark:?}: {report}");
     }
     assert_eq!(report, run_seed(0, &options));
+}
+
+/// The same with tiny entries, so that index builds, rewrites and copies ingest their rows.
+#[test]
+#[ignore = "slow"]
+fn migrations_that_ingest_their_rows_lose_none() {
+    let features = Some([Feature::SQL, Feature::SQL_SHARDS, Feature::CONCURRENT_MIGRATIONS].into());
+    let plan = Plan { safety: 15 * SECOND, liveness: 10 * SECOND, settle: 30 * SECOND };
+    let tiny = [(Threshold::StagedKeys, 3), (Threshold::SpilledWriteBytes, 400)];
+    let thresholds = ThresholdChoice::Given(tiny.into());
+    let report = run_seed(0, &Options { features, plan, thresholds, ..Options::default() });
+    assert!(report.violation.is_none(), "{report}");
+    for mark in [Mark::CommittedIngestion, Mark::SqlMigrated, Mark::SqlAudited, Mark::RowsMoved] {
+        assert!(report.marks.count(mark) > 0, "{mark:?}: {report}");
+    }
 }
 
 /// Available databases, with a quorum view and short logs, while members are replaced.

@@ -4,7 +4,8 @@
 use crate::commit::{Commit, Holder, Parts, Read, Staged, Timestamp, Write};
 use crate::fence::RepairCommand;
 use crate::limits::{
-    LEVEL_4_STORAGE, LOCK_MARKS_LEVEL, PIECES_LEVEL, REPAIR_LEVEL, STAGES_LEVEL, STAMPS_LEVEL,
+    INGESTION_LEVEL, LEVEL_4_STORAGE, LOCK_MARKS_LEVEL, PIECES_LEVEL, REPAIR_LEVEL, STAGES_LEVEL,
+    STAMPS_LEVEL,
 };
 use crate::lock_mark::is_lock_mark;
 use crate::piece::is_piece;
@@ -359,7 +360,7 @@ impl Command {
             }
             RESERVE_STAMPS => Command::ReserveStamps(Timestamp(get_u64(input)?)),
             RepairCommand::CODE => Command::Repair(RepairCommand::decode(input)?),
-            code if StageCommand::CODES.contains(&code) => {
+            code if StageCommand::has_code(code) => {
                 Command::Stage(StageCommand::decode(code, input)?)
             }
             code @ (HOLD | HOLD_FOR_DELETION) => Command::Hold {
@@ -479,6 +480,7 @@ impl Proposable for Command {
         let feature_level = match self {
             Command::Stamped(..) | Command::ReserveStamps(_) => STAMPS_LEVEL,
             Command::Shard(command) => command.feature_level(),
+            Command::Stage(StageCommand::Ingest(_)) => INGESTION_LEVEL,
             Command::Stage(_)
             | Command::Commit(Commit { stage: Some(_), .. })
             | Command::Prepare { commit: Commit { stage: Some(_), .. }, .. } => STAGES_LEVEL,

@@ -208,7 +208,9 @@ fn has_changed_since(batch: &Batch, reads: &ReadPieces) -> Result<bool, Stop> {
         for pair in batch.overlay.scan(from, to) {
             let (key, record) = pair?;
             read_bytes += key.len() + record.len();
-            if is_later(Version::decode(record)?.at, *since) {
+            // Only the transaction that ingests a row can have read its storage before.
+            let version = Version::borrowed(&record)?;
+            if is_later(version.at, *since) && !version.is_ingested {
                 return Ok(true);
             }
             if Threshold::CheckedBytes.is_exceeded(read_bytes, CHECKED_BYTES) {

@@ -73,5 +73,8 @@ pub use shards::shard_count::ShardCount;
 pub use shards::shard_table::{Place, Shard, ShardTable};
 pub use span::Span;
 pub use staged_key::{Intent, StagedKey};
-pub use stages::{StageCommand, StageEntry, StageHolder, StageState, StageStatus};
+pub use stages::{
+    IngestEntry, SortedRows, SortedRowsBuilder, StageCommand, StageEntry, StageHolder, StageState,
+    StageStatus,
+};
 pub use stamps::{stamp_block, stamp_step};

@@ -70,6 +70,8 @@ pub const LOCK_MARKS_LEVEL: u32 = 8;
 pub const HOMES_LEVEL: u32 = 8;
 /// The feature level from which commits and snapshots of spread databases take stamps.
 pub const STAMPS_LEVEL: u32 = 8;
+/// The feature level from which the rows of new storages are ingested.
+pub const INGESTION_LEVEL: u32 = 8;
 /// Timestamps from one stamp to the next. A group can log so many entries under one stamp.
 pub const STAMP_STEP: usize = 1 << 16;
 /// Stamps that the counter gives out for each entry that it logs.
@@ -78,6 +80,10 @@ pub const STAMPS_PER_BLOCK: u64 = 1 << 16;
 pub const STAGED_KEYS: usize = 2_000;
 /// The same in bytes. A larger row is an entry of its own.
 pub const STAGED_BYTES: usize = 512 << 10;
+/// Rows in one entry of an ingestion. [`STAGED_BYTES`] limits it too.
+pub const INGESTED_ROWS: usize = 10_000;
+/// Most bytes that the keys of such an entry share with their predecessors. It bounds their memory.
+pub const SHARED_PREFIX_BYTES_MAX: usize = 2 << 20;
 /// Staged keys lie in blocks of about this size. A look for one key reads its whole block.
 pub const STAGED_BLOCK_BYTES: usize = 16 << 10;
 /// Most stages of a group, folded or not. Further ones wait.

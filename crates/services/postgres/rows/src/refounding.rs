@@ -8,7 +8,7 @@
 use crate::commit::{Holder, Timestamp};
 use crate::conflict_check::RecentChanges;
 use crate::garbage::collection::{self, Change};
-use crate::key_layout::{self, DECISIONS};
+use crate::key_layout::{self, DECISIONS, NOW, PIECES};
 use crate::reader::{Committed, Reader};
 use crate::row_counts::storage_of;
 use crate::row_machine::RowMachine;
@@ -21,7 +21,7 @@ use bytes::Bytes;
 use clocks::GroupId;
 use mutants::{Bug, planted};
 use std::collections::{BTreeMap, BTreeSet};
-use store::{Batch, EngineSnapshot, Stop, StoreFailure, as_slices};
+use store::{Batch, EngineSnapshot, PREFIX_LENGTH, Stop, StoreFailure, as_slices};
 
 /// What one group has to change.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -246,11 +246,12 @@ impl RowMachine {
     fn go_back(&mut self, batch: &mut Batch, until: Timestamp) -> Result<(), StoreFailure> {
         let group = batch.layout.group;
         let corrupt = |record| StoreFailure::CorruptState { group, record };
-        let mut lists = Vec::new();
+        let (mut lists, mut published) = (Vec::new(), Vec::new());
         let bounds = key_layout::changes_after(batch.layout, until);
         let (from, to) = as_slices(&bounds);
         for pair in batch.overlay.scan_back(from, to) {
             let (key, record) = pair?;
+            published.extend(collection::read_publication(&record));
             let changes = collection::read_changes(&key, record);
             lists.push((key, changes.map_err(|_| corrupt("a list of changes"))?));
         }
@@ -261,6 +262,10 @@ impl RowMachine {
                 self.take_back(batch, at, &change)?;
             }
             batch.overlay.delete(key);
+        }
+        for storage in published {
+            storages.insert(storage_of(&storage.start));
+            self.take_back_publication(batch, &storage)?;
         }
         storages.into_iter().for_each(|storage| self.counts.write(batch, storage));
         // What is prepared earlier can still be decided, or is decided.
@@ -290,6 +295,28 @@ impl RowMachine {
         common.for_each(|at| *at = until.min(*at));
         self.recent = RecentChanges::from(self.main.clock);
         batch.hash.note("back", &until.0.to_be_bytes());
+        Ok(())
+    }
+
+    /// Removes the ingested rows of a storage, after the later changes of them were taken back.
+    fn take_back_publication(
+        &mut self,
+        batch: &mut Batch,
+        storage: &Span,
+    ) -> Result<(), StoreFailure> {
+        let corrupt = |_| StoreFailure::CorruptState { group: batch.layout.group, record: "a row" };
+        let mut keys = Vec::new();
+        for space in [NOW, PIECES] {
+            let bounds = key_layout::in_space(batch.layout, space, storage);
+            let (from, to) = as_slices(&bounds);
+            for pair in batch.overlay.scan(from, to) {
+                let (key, record) = pair?;
+                let size = Version::decode(record).map_err(corrupt)?.size();
+                self.counts.change(&key[PREFIX_LENGTH..], size, None);
+                keys.push(key);
+            }
+        }
+        keys.into_iter().for_each(|key| batch.overlay.delete(key));
         Ok(())
     }
 

@@ -22,6 +22,11 @@ impl RowCount {
         if record.is_empty() { Ok(count) } else { Err(DecodeError("a count is too long")) }
     }
 
+    pub(crate) fn add(&mut self, more: RowCount) {
+        self.rows += more.rows;
+        self.bytes += more.bytes;
+    }
+
     fn encode(self) -> Bytes {
         let mut out = BytesMut::with_capacity(16);
         out.put_u64(self.rows);
@@ -71,11 +76,9 @@ impl RowCounts {
         self.0.iter().map(|(storage, count)| (*storage, *count))
     }
 
-    /// Adds rows that have moved here from another group.
-    pub(crate) fn add(&mut self, storage: [u8; STORAGE_BYTES], moved: RowCount) {
-        let count = self.0.entry(storage).or_default();
-        count.rows += moved.rows;
-        count.bytes += moved.bytes;
+    /// Adds rows that were ingested, or have moved here from another group.
+    pub(crate) fn add(&mut self, storage: [u8; STORAGE_BYTES], more: RowCount) {
+        self.0.entry(storage).or_default().add(more);
     }
 
     /// Takes off rows that have moved to another group.

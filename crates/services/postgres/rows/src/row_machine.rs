@@ -77,9 +77,13 @@ impl MachineKind for RowKind {
     fn open(&self, view: &StateView) -> Result<Box<dyn Machine>, StoreFailure> {
         let main = MainRecord::decode(view.own_record().clone());
         let main = main.map_err(|_| view.corrupt("the main record of its rows"))?;
+        let mut stages = Stages::open(view, &main.stages)?;
+        if planted(Bug::ClaimsForgotten) {
+            stages.forget_claims();
+        }
         Ok(Box::new(RowMachine {
             recent: RecentChanges::from(main.clock),
-            stages: Stages::open(view, &main.stages)?,
+            stages,
             main,
             counts: RowCounts::open(view)?,
             held: HeldTransactions::open(view)?,
@@ -223,7 +227,9 @@ impl RowMachine {
                 parts.iter().for_each(|parts| self.reservations.end(batch, parts.transaction));
                 let at = self.next_timestamp(start);
                 self.write(batch, (at, 0), writes)?;
-                stage.iter().for_each(|stage| self.commit_stage(batch, stage.transaction, at));
+                if let Some(stage) = stage {
+                    self.commit_stage(batch, stage.transaction, at)?;
+                }
                 Ok(Outcome::Committed(at))
             }
             Err(refused) => {
@@ -384,7 +390,8 @@ impl RowMachine {
             batch.overlay.put(past, before.encode());
         }
         let (replaced_another, may_be_deleted) = (replaced > Timestamp(0), value.is_none());
-        batch.overlay.put(now, Version { at, value, replaced_another }.encode());
+        let version = Version { at, value, replaced_another, is_ingested: false };
+        batch.overlay.put(now, version.encode());
         writer.changes.push(Change { key, replaced, may_be_deleted });
         if Threshold::ChangesPerPart.is_reached(writer.changes.len(), CHANGES_PER_PART) {
             self.put_changes(batch, (at, writer.part), &mut writer.changes);

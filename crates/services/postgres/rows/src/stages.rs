@@ -6,6 +6,8 @@
 //!    over the rows (`layer`).
 //! 3. [`StageCommand::Fold`] moves the writes into the rows, a few at a time (`folding`).
 //!
+//! The rows of new storages take a shorter way, by [`StageCommand::Ingest`] (`ingestion`).
+//!
 //! So no entry costs more than a small transaction. After TiDB's pipelined DML and YugabyteDB's
 //! provisional records. Invariant: two undecided stages have no key in common that one writes.
 
@@ -13,15 +15,18 @@ mod blocks;
 mod command;
 mod folding;
 mod head;
+mod ingestion;
 mod layer;
 mod newest_versions;
+mod sorted_rows;
 mod staging;
 
 pub(crate) use blocks::Blocks;
-pub use command::{StageCommand, StageEntry};
+pub use command::{IngestEntry, StageCommand, StageEntry};
 pub(crate) use head::Head;
 pub use head::{StageHolder, StageState, StageStatus};
 pub(crate) use layer::{Versions, is_among_layers, latest};
+pub use sorted_rows::{SortedRows, SortedRowsBuilder};
 
 use crate::command::Outcome;
 use crate::commit::Timestamp;
@@ -65,12 +70,14 @@ impl Stages {
     }
 
     /// How far old versions may be removed. A deletion must stay while it hides a staged write.
+    /// Ingested rows must stay while they are claimed, since all members delete the same ones.
     pub(crate) fn collectable(&self, horizon: Timestamp) -> Timestamp {
         let earliest = self.heads().filter_map(|head| match head.state {
             StageState::Prepared(_, at) | StageState::Committed(at) => Some(at.0.saturating_sub(1)),
             StageState::Open | StageState::Discarded => None,
         });
-        Timestamp(earliest.fold(horizon.0, u64::min))
+        let claims = self.heads().filter_map(|head| Some(head.claim.at()?.0));
+        Timestamp(earliest.chain(claims).fold(horizon.0, u64::min))
     }
 
     fn save(&mut self, batch: &mut Batch, head: Head) {
@@ -121,6 +128,7 @@ impl RowMachine {
     ) -> Result<Outcome, Stop> {
         Ok(match command {
             StageCommand::Add(entry) => self.add_entry(batch, entry)?,
+            StageCommand::Ingest(entry) => self.ingest(batch, entry)?,
             StageCommand::Renew(transaction) => self.renew_stage(batch, transaction),
             StageCommand::Discard { transaction, renewed } => {
                 self.discard_stage(batch, transaction, renewed)
@@ -158,9 +166,26 @@ impl RowMachine {
         Outcome::Done
     }
 
-    /// From now on, the stage is a layer over the rows.
-    pub(crate) fn commit_stage(&mut self, batch: &mut Batch, transaction: u128, at: Timestamp) {
+    /// From now on, the stage is a layer over the rows. One that has only ingested ends here.
+    pub(crate) fn commit_stage(
+        &mut self,
+        batch: &mut Batch,
+        transaction: u128,
+        at: Timestamp,
+    ) -> Result<(), Stop> {
+        if let Some(head) = self.stages.0.get_mut(&transaction).filter(|one| !one.claim.is_empty())
+        {
+            let has_blocks = head.bounds.iter().any(|lane| !lane.is_empty());
+            let claim = std::mem::take(&mut head.claim);
+            self.publish(batch, &claim, at)?;
+            if !has_blocks {
+                self.stages.remove(batch, transaction);
+                self.main.stages = self.stages.transactions();
+                return Ok(());
+            }
+        }
         self.stages.set_state(batch, transaction, StageState::Committed(at));
         self.recent.forget_until(at);
+        Ok(())
     }
 }

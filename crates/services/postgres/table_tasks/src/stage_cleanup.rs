@@ -135,6 +135,8 @@ impl Tables {
             match stage.state {
                 StageState::Open => {}
                 StageState::Prepared(holder, _) => return self.outlast(host, group, holder).await,
+                // Its rows are being deleted.
+                StageState::Discarded if stage.has_claim => since = host.now(),
                 StageState::Committed(_) | StageState::Discarded => break,
             }
             if last.replace(stage.renewed) != Some(stage.renewed) {

@@ -5,6 +5,8 @@
 //! again, so a stage that is lost costs time and no transaction. Not here: what follows the commit
 //! (`stage_cleanup`).
 
+mod entries;
+
 use crate::attempts::Attempts;
 use crate::commit::{Blocker, Ending, IfBlocked, Refused, refusal, refused};
 use crate::limits::{CROWDED_INTERVAL, STAGE_RESENDS, STAGED_WAIT};
@@ -13,18 +15,16 @@ use crate::stage_cleanup::{OpenStages, Pace};
 use crate::{Tables, is_notification};
 use bytes::Bytes;
 use clocks::GroupId;
-use mutants::Threshold;
+use entries::{Content, Entries, Entry};
 use outbox::NOTIFICATION_STORAGE;
 use replica::RequestError;
-use sql_rows::limits::{STAGED_BYTES, STAGED_KEYS};
 use sql_rows::{
-    Command, Commit, Outcome, Read, Reader, Reservation, Span, StageCommand, StageEntry,
-    StageHolder, StagedKey, Timestamp,
+    Command, Commit, IngestEntry, Outcome, Read, Reader, Reservation, Span, StageCommand,
+    StageEntry, StageHolder, StagedKey, Timestamp,
 };
 use sql_transactions::spill::SpillError;
-use sql_transactions::{Bulk, Home, KeyStream, Phase, Progress, Route};
+use sql_transactions::{Bulk, Home, KeyStream, NewStorages, Phase, Progress, Route};
 use std::collections::BTreeMap;
-use std::iter::Peekable;
 use std::sync::Arc;
 use store::Proposal;
 use tasks::limits::CLUSTER_TIMEOUT;
@@ -57,6 +57,8 @@ enum Setback {
     Wait(WaitReason),
     /// Rows have moved, or others took the transaction for dead.
     Again,
+    /// A group cannot tell that a new storage is unused.
+    NotIngested,
 }
 
 impl From<Ending> for Setback {
@@ -90,26 +92,6 @@ impl Staging {
     }
 }
 
-/// Cuts the keys of one group into entries.
-struct Entries(Peekable<KeyStream>);
-
-impl Entries {
-    /// Empty at the end.
-    fn next(&mut self) -> Result<Vec<StagedKey>, SpillError> {
-        let (mut keys, mut bytes) = (Vec::new(), 0);
-        while !Threshold::StagedKeys.is_reached(keys.len(), STAGED_KEYS) {
-            let fits = |next: &Result<StagedKey, SpillError>| match next {
-                Ok(next) => bytes == 0 || bytes + next.weight() <= STAGED_BYTES,
-                Err(_) => true,
-            };
-            let Some(key) = self.0.next_if(fits).transpose()? else { break };
-            bytes += key.weight();
-            keys.push(key);
-        }
-        Ok(keys)
-    }
-}
-
 impl Tables {
     /// Stages all keys, unless that is done. It takes as long as they need, and can be dropped.
     ///
@@ -139,6 +121,7 @@ impl Tables {
                     self.settle(&**host, wait_reason).await.map_err(ended)?
                 }
                 Err(Setback::Again) => {}
+                Err(Setback::NotIngested) => staging.bulk.new_storages = NewStorages::default(),
             }
             if staging.progress.rows() > 0 {
                 // Only the time counts in which it gets nowhere.
@@ -200,7 +183,7 @@ impl Tables {
         for (group, spans) in spans {
             let keys = Arc::clone(&staging.bulk.keys);
             let keys = spans.into_iter().flat_map(move |span| Arc::clone(&keys).within(&span));
-            let entries = Entries((Box::new(keys) as KeyStream).peekable());
+            let entries = Entries::new(Box::new(keys), staging.bulk.new_storages.clone());
             self.stage_group(host, attempts, staging, (&stages, group), entries).await?;
         }
         self.renew_ranges(&**host, attempts, staging).await?;
@@ -218,23 +201,23 @@ impl Tables {
         loop {
             // They may lie in temporary files.
             let read = host.read(move |_| (entries.next(), entries)).await;
-            let keys;
-            (keys, entries) = read.ok_or_else(|| refused("the node stops"))?;
-            let keys = keys?;
-            if keys.is_empty() {
-                return Ok(());
-            }
-            let last_read = keys.iter().filter_map(|one| one.since).max().unwrap_or_default();
-            staging.last_read = staging.last_read.max(last_read);
-            let (rows, pace) = (keys.len(), Pace::begin(&**host, group));
-            let entry = StageEntry {
-                transaction: stages.transaction,
-                number: stages.next_entry(group),
-                began: staging.began,
-                reserver: attempts.number(&**host),
-                keys,
+            let next;
+            (next, entries) = read.ok_or_else(|| refused("the node stops"))?;
+            staging.last_read = staging.last_read.max(entries.last_read());
+            let Some(Entry { content, rows }) = next? else { return Ok(()) };
+            let (pace, began) = (Pace::begin(&**host, group), staging.began);
+            let (transaction, number) = (stages.transaction, stages.next_entry(group));
+            let entry = match content {
+                Content::Staged(keys) => {
+                    let reserver = attempts.number(&**host);
+                    StageCommand::Add(StageEntry { transaction, number, began, reserver, keys })
+                }
+                Content::Ingested(rows) => {
+                    let since = staging.bulk.new_storages.since;
+                    StageCommand::Ingest(IngestEntry { transaction, number, began, since, rows })
+                }
             };
-            self.add_entry(&**host, attempts, group, entry).await?;
+            self.add_entry(&**host, attempts, group, (began, transaction), entry).await?;
             staging.progress.add_rows(rows);
             pace.rest(&**host).await;
         }
@@ -246,11 +229,12 @@ impl Tables {
         host: &dyn Host,
         attempts: &Attempts,
         group: GroupId,
-        entry: StageEntry,
+        age: (u64, u128),
+        entry: StageCommand,
     ) -> Result<(), Setback> {
-        let age = (entry.began, entry.transaction);
+        let is_ingested = matches!(entry, StageCommand::Ingest(_));
         let is_younger = |other: &StageHolder| age < (other.began, other.transaction);
-        let command = Proposal::from(Command::Stage(StageCommand::Add(entry)));
+        let command = Proposal::from(Command::Stage(entry));
         let blocked = |by| Err(Setback::Unstaged(Unstaged::Blocked(by)));
         let mut resends = 0;
         loop {
@@ -270,6 +254,7 @@ impl Tables {
                     continue;
                 }
                 Ok(Outcome::Elsewhere | Outcome::Aborted) => return Err(Setback::Again),
+                Ok(Outcome::Changed) if is_ingested => return Err(Setback::NotIngested),
                 Ok(outcome) => {
                     if outcome == Outcome::Changed {
                         attempts.on_refusal(&reads_of(&command));

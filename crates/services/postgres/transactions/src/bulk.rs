@@ -5,8 +5,9 @@
 
 use std::sync::Arc;
 
-use sql_rows::{Read, Span, StagedKey};
+use sql_rows::{Read, Span, StagedKey, Timestamp};
 
+use crate::reserved_rows::storage_of;
 use crate::spill::SpillError;
 
 /// Keys in ascending order, each once.
@@ -23,6 +24,24 @@ pub struct Bulk {
     pub keys: Arc<dyn SortedKeys>,
     /// What the transaction has read besides single keys.
     pub ranges: Vec<Read>,
+    pub new_storages: NewStorages,
+}
+
+/// Storages that the transaction has created. Their rows are ingested instead of staged.
+#[derive(Clone, Debug, Default)]
+pub struct NewStorages {
+    /// Ascending.
+    pub numbers: Vec<u32>,
+    /// None of them existed at this timestamp.
+    pub since: Timestamp,
+}
+
+impl NewStorages {
+    /// Whether this key lies in one of them.
+    #[must_use]
+    pub fn has(&self, key: &[u8]) -> bool {
+        self.numbers.binary_search(&storage_of(key)).is_ok()
+    }
 }
 
 impl std::fmt::Debug for Bulk {

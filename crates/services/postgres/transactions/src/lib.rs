@@ -35,7 +35,7 @@ mod transaction;
 mod two_phase_commit;
 mod wait_graph;
 
-pub use bulk::{Bulk, KeyStream, SortedKeys};
+pub use bulk::{Bulk, KeyStream, NewStorages, SortedKeys};
 pub use co_written::{Changed, united};
 pub use delegations::{Admission, Delegation, Delegations, Extent, Grant, OwnDelegations, Recall};
 pub use home::{DatabaseRows, Home, HomeState, database_guard_key, database_guards, outbox_trace};

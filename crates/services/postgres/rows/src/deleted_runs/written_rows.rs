@@ -4,9 +4,10 @@
 
 use super::hints::Hint;
 use crate::commit::Timestamp;
-use crate::garbage::collection::read_changes;
+use crate::garbage::collection::{read_changes, read_publication};
 use crate::key_layout;
 use crate::reader::Reader;
+use crate::span::Span;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use store::{StoreFailure, as_slices};
@@ -22,11 +23,13 @@ struct Changes {
     after: Timestamp,
     /// Each with its last change.
     rows: BTreeMap<Bytes, Timestamp>,
+    /// Storages whose rows no list names.
+    published: Vec<Span>,
 }
 
 impl WrittenRows {
     /// The keys in a hint's span that were written after it and up to `at`, in ascending order.
-    /// `None` if the lists may be gone, or cost more than passing `budget` rows.
+    /// `None` if the lists may be gone, lack some, or cost more than passing `budget` rows.
     pub(super) fn within<'a, H: Hint>(
         &'a mut self,
         reader: &Reader,
@@ -38,7 +41,8 @@ impl WrittenRows {
         if self.0.as_ref().is_none_or(|changes| changes.after > until) {
             self.0 = changes_between(reader, until, at, budget)?;
         }
-        Ok(self.0.as_ref().map(|changes| {
+        let has_all = |changes: &&Changes| !changes.published.iter().any(|one| one.meets(span));
+        Ok(self.0.as_ref().filter(has_all).map(|changes| {
             let written = changes.rows.range::<Bytes, _>(&span.start..&span.end);
             written.filter(move |(_, at)| **at > until).map(|(key, _)| key)
         }))
@@ -54,12 +58,13 @@ fn changes_between(
     if after < reader.horizon() {
         return Ok(None);
     }
-    let (view, mut rows) = (&reader.view, BTreeMap::new());
+    let (view, mut rows, mut published) = (&reader.view, BTreeMap::new(), Vec::new());
     let (first, _) = key_layout::changes_after(view.layout(), after);
     let bounds = (first, key_layout::changes_at(view.layout(), until).1);
     let (from, to) = as_slices(&bounds);
     for pair in view.snapshot().scan(from, to) {
         let (key, record) = pair?;
+        published.extend(read_publication(&record));
         let list = read_changes(&key, record);
         let (at, list) = list.map_err(|_| view.corrupt("a list of changes"))?;
         let Some(left) = budget.checked_sub(1 + list.len() / CHANGES_PER_ROW) else {
@@ -68,5 +73,5 @@ fn changes_between(
         budget = left;
         rows.extend(list.into_iter().map(|change| (change.key, at)));
     }
-    Ok(Some(Changes { after, rows }))
+    Ok(Some(Changes { after, rows, published }))
 }

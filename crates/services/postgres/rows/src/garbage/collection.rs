@@ -27,6 +27,8 @@ use store::{
 
 /// Set in the count of a list that marks its deletions.
 const MARKS_DELETIONS: u32 = 1 << 31;
+/// Takes the place of the count in a list that names published storages instead of rows.
+const NAMES_STORAGES: u32 = 1 << 30;
 const DELETED: u8 = 1;
 
 /// A row that a commit has changed.
@@ -55,13 +57,33 @@ pub(crate) fn encode_changes(changes: &[Change], feature_level: u32) -> Bytes {
     out.freeze()
 }
 
-/// The commit's timestamp, and the changes of one part.
+/// The list of a commit that publishes ingested storages.
+pub(crate) fn encode_publication<'a>(
+    storages: impl Iterator<Item = &'a [u8; STORAGE_BYTES]>,
+) -> Bytes {
+    NAMES_STORAGES.to_be_bytes().into_iter().chain(storages.flatten().copied()).collect()
+}
+
+/// The storages that a list publishes, ascending. None if it is a list of rows.
+pub(crate) fn read_publication(record: &[u8]) -> Vec<Span> {
+    let storages = record.strip_prefix(&NAMES_STORAGES.to_be_bytes()).unwrap_or_default();
+    let (storages, _) = storages.as_chunks::<STORAGE_BYTES>();
+    // No storage has the greatest number.
+    let storages = storages.iter().filter(|storage| **storage != [u8::MAX; STORAGE_BYTES]);
+    storages.map(|storage| Span::prefix(storage)).collect()
+}
+
+/// The commit's timestamp, and the changes of one part. A publication has none, so a caller that
+/// must learn of each new row also asks [`read_publication`].
 pub(crate) fn read_changes(
     key: &[u8],
     mut record: Bytes,
 ) -> Result<(Timestamp, Vec<Change>), DecodeError> {
     let at = changed_at(key).ok_or(DecodeError("a list of changes has no timestamp"))?;
     let count = get_u32(&mut record)?;
+    if count == NAMES_STORAGES && record.len().is_multiple_of(STORAGE_BYTES) {
+        return Ok((at, Vec::new()));
+    }
     let (has_marks, count) = (count & MARKS_DELETIONS != 0, count & !MARKS_DELETIONS);
     let read = |_| {
         let (key, replaced) = (get_bytes(&mut record)?, get_u64(&mut record)?);

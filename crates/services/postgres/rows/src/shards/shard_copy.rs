@@ -1,7 +1,7 @@
 //! Shard Copy: reads the rows of a shard with all their versions, for their move to another group.
 
 use crate::commit::Timestamp;
-use crate::garbage::collection::read_changes;
+use crate::garbage::collection::{read_changes, read_publication};
 use crate::key_layout::{self, NOW, PIECES};
 use crate::limits::{CLEARED_AT_ONCE, MOVED_CHANGES_MAX};
 use crate::reader::{Direction, Reader};
@@ -10,7 +10,7 @@ use crate::shards::shard_command::{MovedRow, StorageCount};
 use crate::span::Span;
 use crate::wanted::ANNOUNCED_ROWS;
 use bytes::Bytes;
-use mutants::Threshold;
+use mutants::{Bug, Threshold, planted};
 use std::collections::BTreeSet;
 use store::{PREFIX_LENGTH, StoreFailure, as_slices};
 
@@ -112,6 +112,14 @@ impl Reader {
         let (from, to) = as_slices(&bounds);
         for pair in self.view.snapshot().scan(from, to) {
             let (key, record) = pair?;
+            for storage in read_publication(&record) {
+                let own = span.at_least(&storage.start).below(&storage.end);
+                let rows =
+                    self.newest_with_pieces(&own).filter(|_| !planted(Bug::PublicationMissed));
+                for row in rows.take((MOVED_CHANGES_MAX + 1).saturating_sub(keys.len())) {
+                    keys.insert(row?.0);
+                }
+            }
             let changes = read_changes(&key, record);
             let (_, changes) = changes.map_err(|_| self.view.corrupt("a list of changes"))?;
             keys.extend(

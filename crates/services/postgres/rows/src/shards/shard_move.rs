@@ -193,7 +193,9 @@ impl RowMachine {
                 let may_be_deleted = version.value.is_none();
                 let change = Change { key: key.clone(), replaced, may_be_deleted };
                 changes.entry(version.at).or_default().push(change);
-                newest = Some(Version { replaced_another: newest.is_some(), ..version });
+                // In this group, a list of changes names it.
+                let (replaced_another, is_ingested) = (newest.is_some(), false);
+                newest = Some(Version { replaced_another, is_ingested, ..version });
             }
             if let Some(newest) = newest {
                 batch.overlay.put(now, newest.encode());

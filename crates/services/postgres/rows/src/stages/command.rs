@@ -1,5 +1,6 @@
 //! The commands that fill, end and fold a stage.
 
+use super::sorted_rows::SortedRows;
 use crate::command::{get_list, get_timestamp, put_list, put_timestamp};
 use crate::commit::{Timestamp, is_shared};
 use crate::staged_key::{Intent, StagedKey};
@@ -11,6 +12,7 @@ use store::codec::{get_bytes, get_u8, get_u32, get_u64, get_u128, put_bytes};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StageCommand {
     Add(StageEntry),
+    Ingest(IngestEntry),
     /// A sign of life.
     Renew(u128),
     /// Ends an open stage, unless it gave a sign of life after `renewed`.
@@ -44,11 +46,25 @@ pub struct StageEntry {
     pub keys: Vec<StagedKey>,
 }
 
+/// The next rows of storages that the stage's transaction has created.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct IngestEntry {
+    /// These three are as in [`StageEntry`]. Both kinds of entries are counted together.
+    pub transaction: u128,
+    pub number: u32,
+    pub began: u64,
+    /// A timestamp at which none of the storages existed.
+    pub since: Timestamp,
+    /// Behind the keys of earlier entries.
+    pub rows: SortedRows,
+}
+
 const ADD: u8 = 100;
 const RENEW: u8 = 101;
 const DISCARD: u8 = 102;
 const FOLD: u8 = 103;
 const FOLD_KEEPING_VERSIONS: u8 = 104;
+const INGEST: u8 = 110;
 
 const PUT: u8 = 0;
 const DELETE: u8 = 1;
@@ -96,11 +112,20 @@ fn get_entry(input: &mut Bytes) -> Result<StageEntry, DecodeError> {
 }
 
 impl StageCommand {
-    pub(crate) const CODES: std::ops::RangeInclusive<u8> = ADD..=FOLD_KEEPING_VERSIONS;
+    pub(crate) fn has_code(code: u8) -> bool {
+        matches!(code, ADD..=FOLD_KEEPING_VERSIONS | INGEST)
+    }
 
     pub(crate) fn decode(code: u8, input: &mut Bytes) -> Result<StageCommand, DecodeError> {
         Ok(match code {
             ADD => StageCommand::Add(get_entry(input)?),
+            INGEST => StageCommand::Ingest(IngestEntry {
+                transaction: get_u128(input)?,
+                number: get_u32(input)?,
+                began: get_u64(input)?,
+                since: Timestamp(get_u64(input)?),
+                rows: SortedRows::decode(get_bytes(input)?)?,
+            }),
             RENEW => StageCommand::Renew(get_u128(input)?),
             DISCARD => StageCommand::Discard {
                 transaction: get_u128(input)?,
@@ -125,6 +150,14 @@ impl StageCommand {
                 out.put_u64(*began);
                 out.put_u128(*reserver);
                 put_list(out, keys, put_key);
+            }
+            StageCommand::Ingest(IngestEntry { transaction, number, began, since, rows }) => {
+                out.put_u8(INGEST);
+                out.put_u128(*transaction);
+                out.put_u32(*number);
+                out.put_u64(*began);
+                out.put_u64(since.0);
+                put_bytes(out, rows.encoded());
             }
             StageCommand::Renew(transaction) => {
                 out.put_u8(RENEW);
@@ -152,13 +185,17 @@ impl StageCommand {
     }
 
     pub(crate) fn weight(&self) -> usize {
-        self.keys().iter().map(StagedKey::weight).sum()
+        match self {
+            // What the applier writes counts, which may be far more than the entry.
+            StageCommand::Ingest(entry) => entry.rows.bytes().max(entry.rows.encoded().len()),
+            _ => self.keys().iter().map(StagedKey::weight).sum(),
+        }
     }
 
     /// A large DELETE works on a short disk. There, a fold waits until the horizon has passed its
     /// commit, and then frees what it replaces.
     pub(crate) fn takes_space(&self) -> bool {
-        matches!(self, StageCommand::Fold { keeps_versions: true, .. })
+        matches!(self, StageCommand::Ingest(_) | StageCommand::Fold { keeps_versions: true, .. })
             || self.keys().iter().any(|one| matches!(one.intent, Intent::Put(_)))
     }
 }

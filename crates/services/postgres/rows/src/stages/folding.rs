@@ -36,8 +36,9 @@ impl RowMachine {
         if let (StageState::Committed(at), Lane::Written) = (head.state, head.swept.0) {
             self.fold_next(batch, &mut head, at, limits)?;
         }
+        head.claim.delete_next(batch, limits)?;
         let is_folded = head.state == StageState::Discarded || head.swept.0 == Lane::Read;
-        if is_folded && remove_blocks(batch, &mut head, limits.1)? {
+        if is_folded && head.claim.is_empty() && remove_blocks(batch, &mut head, limits.1)? {
             self.stages.remove(batch, transaction);
             // Old versions have waited for it.
             self.collection.begin();

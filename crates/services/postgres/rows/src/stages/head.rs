@@ -1,5 +1,6 @@
 //! Head: the record that says how far a stage is, and between which keys it lies.
 
+use super::ingestion::Claim;
 use crate::command::{get_list, put_list};
 use crate::commit::{Holder, Timestamp};
 use crate::limits::STORAGE_BYTES;
@@ -46,6 +47,8 @@ pub struct StageStatus {
     pub renewed: Timestamp,
     /// Grows with each command that folds it.
     pub folds: u32,
+    /// It has ingested rows. Even if it is discarded, writers of their storages wait.
+    pub has_claim: bool,
 }
 
 /// Keys that are only depended on lie apart, so that no reader has to pass them.
@@ -78,6 +81,8 @@ pub(crate) struct Head {
     pub(super) bounds: [Vec<Span>; 2],
     /// What the writes that are not folded add to the counts of their storages.
     pub(super) growth: Growths,
+    /// The storages that it has ingested rows into, until it is committed.
+    pub(super) claim: Claim,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -116,6 +121,7 @@ impl Head {
             swept: (Lane::Written, Bytes::new()),
             bounds: Default::default(),
             growth: Growths::default(),
+            claim: Claim::default(),
         }
     }
 
@@ -137,7 +143,7 @@ impl Head {
 
     pub(super) fn status(&self) -> StageStatus {
         let Head { transaction, state, renewed, folds, .. } = *self;
-        StageStatus { transaction, state, renewed, folds }
+        StageStatus { transaction, state, renewed, folds, has_claim: !self.claim.is_empty() }
     }
 
     /// Has the bounds of a lane cover its next keys, which are those of one storage.
@@ -178,6 +184,7 @@ impl Head {
     pub(super) fn note(&self, hash: &mut ChainHash) {
         let mut out = BytesMut::new();
         self.put_progress(&mut out);
+        self.claim.encode(&mut out);
         hash.note("stage", &out);
     }
 
@@ -219,6 +226,7 @@ impl Head {
             out.put_i64(growth.rows);
             out.put_i64(growth.bytes);
         }
+        self.claim.encode(&mut out);
         out.freeze()
     }
 
@@ -251,6 +259,7 @@ impl Head {
             ),
             bounds: [get_list(input, span)?, get_list(input, span)?],
             growth: Growths(get_list(input, growth)?.into_iter().collect()),
+            claim: Claim::decode(input)?,
         };
         if record.is_empty() { Ok(head) } else { Err(DecodeError("a stage's head is too long")) }
     }

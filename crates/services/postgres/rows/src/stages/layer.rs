@@ -50,7 +50,7 @@ impl<'a> Layers<'a> {
 
 /// Only for readers at `at` or later, who look for no version before it.
 fn staged_version(at: Timestamp, value: Option<Bytes>) -> Version {
-    Version { at, value, replaced_another: false }
+    Version { at, value, replaced_another: false, is_ingested: false }
 }
 
 /// Whether a stage has changed what one of the reads has seen, and has not folded that yet.
@@ -70,12 +70,15 @@ pub(crate) fn is_among_layers(
 }
 
 impl Stages {
-    /// One that holds a key of the span, or has still to fold one.
+    /// One that holds a key of the span, has still to fold one, or claims one of its storages.
     pub(super) fn in_span(
         &self,
         blocks: Blocks<'_>,
         span: &Span,
     ) -> Result<Option<StageHolder>, StoreFailure> {
+        if let Some(head) = self.heads().find(|head| head.claim.meets(span)) {
+            return Ok(Some(head.name(blocks.layout.group)));
+        }
         for head in self.heads().filter(|head| head.state != StageState::Discarded) {
             if blocks.has((head, Lane::Written), span)?
                 || (head.is_undecided() && blocks.has((head, Lane::Read), span)?)
@@ -114,15 +117,19 @@ impl Reader {
         if !self.has_stages() {
             return Ok(newest);
         }
+        if self.heads()?.hides(key) {
+            return Ok(None);
+        }
         Layers::new(Blocks::of_view(&self.view), self.heads()?, at).over(key, newest)
     }
 
-    /// Whether a reader at `at` may find rows of the span in a stage.
+    /// Whether a reader at `at` may find rows of the span in a stage, or must not find some.
     pub(crate) fn is_layered(&self, span: &Span, at: Timestamp) -> Result<bool, StoreFailure> {
         Ok(self.has_stages()
             && self.heads()?.heads().any(|head| {
-                head.committed_at().is_some_and(|committed| committed <= at)
-                    && head.may_have(Lane::Written, &span.start, &span.end)
+                let is_seen = head.committed_at().is_some_and(|committed| committed <= at);
+                head.claim.meets(span)
+                    || (is_seen && head.may_have(Lane::Written, &span.start, &span.end))
             }))
     }
 
@@ -134,7 +141,12 @@ impl Reader {
         direction: Direction,
         until: Timestamp,
     ) -> Result<Versions<'_>, StoreFailure> {
-        let mut versions: Versions<'_> = Box::new(self.newest_in(space, span, direction));
+        let mut parts = self.heads()?.unclaimed(span);
+        if direction == Direction::Descending {
+            parts.reverse();
+        }
+        let newest = move |part: Span| self.newest_in(space, &part, direction);
+        let mut versions: Versions<'_> = Box::new(parts.into_iter().flat_map(newest));
         if direction == Direction::Descending && planted(Bug::LayerSkippedBackward) {
             return Ok(versions);
         }
@@ -170,7 +182,8 @@ impl Reader {
         let mut prepared = Vec::new();
         for head in self.heads()?.heads() {
             if let StageState::Prepared(holder, at) = head.state
-                && Blocks::of_view(&self.view).has((head, Lane::Written), span)?
+                && (head.claim.meets(span)
+                    || Blocks::of_view(&self.view).has((head, Lane::Written), span)?)
             {
                 prepared.push((holder, at));
             }

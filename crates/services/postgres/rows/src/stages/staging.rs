@@ -23,19 +23,9 @@ impl RowMachine {
         entry: StageEntry,
     ) -> Result<Outcome, Stop> {
         let StageEntry { transaction, number, began, reserver, keys } = entry;
-        let is_reopened = planted(Bug::StageReopened);
-        let mut head = match self.stages.0.get(&transaction) {
-            None if number > 0 && is_reopened => {
-                Head { entries: number, ..Head::new(transaction, began) }
-            }
-            None if number > 0 => return Ok(Outcome::Aborted),
-            None if self.stages.0.len() >= STAGES_MAX => return Ok(Outcome::Crowded),
-            None => Head::new(transaction, began),
-            Some(head) if head.state != StageState::Open || number > head.entries => {
-                return Ok(Outcome::Aborted);
-            }
-            Some(head) if number < head.entries => return Ok(Outcome::Done),
-            Some(head) => head.clone(),
+        let mut head = match self.head_for_entry(transaction, number, began) {
+            Ok(head) => head,
+            Err(answer) => return Ok(answer),
         };
         if keys.first().is_some_and(|first| first.key < head.next_key) {
             return Err(DecodeError("staged keys do not follow those before").into());
@@ -64,6 +54,28 @@ impl RowMachine {
         Ok(Outcome::Done)
     }
 
+    /// The head that the entry with this number continues, or else the answer to the entry.
+    pub(super) fn head_for_entry(
+        &self,
+        transaction: u128,
+        number: u32,
+        began: u64,
+    ) -> Result<Head, Outcome> {
+        match self.stages.0.get(&transaction) {
+            None if number > 0 && planted(Bug::StageReopened) => {
+                Ok(Head { entries: number, ..Head::new(transaction, began) })
+            }
+            None if number > 0 => Err(Outcome::Aborted),
+            None if self.stages.0.len() >= STAGES_MAX => Err(Outcome::Crowded),
+            None => Ok(Head::new(transaction, began)),
+            Some(head) if head.state != StageState::Open || number > head.entries => {
+                Err(Outcome::Aborted)
+            }
+            Some(head) if number < head.entries => Err(Outcome::Done),
+            Some(head) => Ok(head.clone()),
+        }
+    }
+
     fn check_places(&self, keys: &[StagedKey]) -> Option<Outcome> {
         if keys.iter().any(|one| one.since.is_some_and(|since| since < self.main.horizon)) {
             return Some(Outcome::TooOld);
@@ -89,7 +101,9 @@ impl RowMachine {
             let mut versions = NewestVersions::of(blocks, keys.iter().map(|one| &one.key))?;
             for StagedKey { key, since, intent } in keys {
                 let newest = layers.over(key, versions.next(key)?)?;
-                if newest.as_ref().zip(*since).is_some_and(|(newest, since)| newest.at > since) {
+                // As in the check of a commit, an ingested row is no change.
+                let changed = newest.as_ref().filter(|newest| !newest.is_ingested);
+                if changed.zip(*since).is_some_and(|(changed, since)| changed.at > since) {
                     return Ok(false);
                 }
                 let before = newest.and_then(|newest| newest.value).map(|value| value.len());
@@ -118,6 +132,9 @@ impl RowMachine {
                 return Ok(Some(Outcome::Held(holder)));
             }
         }
+        if let Some(refused) = self.stages.meets_claim(batch, Some(transaction), keys_of(written)) {
+            return Ok(Some(refused));
+        }
         let blocks = Blocks::of_batch(batch);
         for other in self.undecided_but(Some(transaction)) {
             if holds_any(blocks, other, keys_of(written))?
@@ -142,10 +159,14 @@ impl RowMachine {
         reads: &[Read],
         writes: impl Iterator<Item = &'a Write> + Clone,
     ) -> Result<Option<Outcome>, StoreFailure> {
+        let (own, keys) = (own.map(|own| own.transaction), writes.map(|write| &write.key));
+        if let Some(refused) = self.stages.meets_claim(batch, own, keys.clone()) {
+            return Ok(Some(refused));
+        }
         let blocks = Blocks::of_batch(batch);
-        for other in self.undecided_but(own.map(|own| own.transaction)) {
-            let mut is_met = !planted(Bug::WritersPassStage)
-                && holds_any(blocks, other, writes.clone().map(|write| &write.key))?;
+        for other in self.undecided_but(own) {
+            let mut is_met =
+                !planted(Bug::WritersPassStage) && holds_any(blocks, other, keys.clone())?;
             for read in reads.iter().filter(|_| other.holder().is_some()) {
                 is_met = is_met || blocks.has((other, Lane::Written), &read.span)?;
             }
@@ -239,6 +260,6 @@ fn holds_any<'a>(
         || has_any(blocks, (head, Lane::Read), keys)?)
 }
 
-fn refusal_by(batch: &Batch, head: &Head) -> Outcome {
+pub(super) fn refusal_by(batch: &Batch, head: &Head) -> Outcome {
     head.holder().map_or(Outcome::Staged(head.name(batch.layout.group)), Outcome::Held)
 }

@@ -170,7 +170,7 @@ impl RowMachine {
         let Some(lists) = self.held.release(batch, transaction)? else { return Ok(()) };
         batch.hash.note("resolved", &transaction.to_be_bytes());
         match (self.stages.prepared_by(transaction), at) {
-            (Some(stage), Some(at)) => self.commit_stage(batch, stage, at),
+            (Some(stage), Some(at)) => self.commit_stage(batch, stage, at)?,
             // It has held its keys throughout, so another attempt can use it.
             (Some(stage), None) => self.stages.set_state(batch, stage, StageState::Open),
             (None, _) => {}

@@ -1,5 +1,6 @@
 //! Large transactions: staged, committed with one entry, and folded.
 
+mod ingestion;
 mod random_stages;
 
 use crate::support::{Group, read, write};

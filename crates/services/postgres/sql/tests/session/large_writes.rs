@@ -175,6 +175,38 @@ fn a_sorted_build_finds_duplicates_in_different_runs() {
 }
 
 #[test]
+fn the_rows_of_storages_that_a_transaction_creates_are_ingested_from_level_8_on() {
+    let _shrunk = spill_early(1000);
+    let lines: String = (0..50).map(|id| format!("{id}\t1\n")).collect();
+    let statements = [
+        ("create index i on t (x)", 200),
+        ("reindex index i", 200),
+        ("alter table t alter x type text", 400),
+        ("create table u as select * from t", 200),
+        ("create materialized view m as select * from t", 200),
+        ("refresh materialized view m", 200),
+        ("begin; create table v (id int primary key, x int); copy v from stdin; commit", 50),
+        ("begin; truncate v; copy v from stdin; delete from u; commit", 50),
+        ("begin; create index on v (x); update v set x = 2 where id = 0; commit", 51),
+        ("copy u from stdin", 0),
+        ("create index concurrently on t (x, id)", 0),
+        ("create database copy template postgres", 200 * 3 + 50 + 200 + 50 * 2),
+    ];
+    for level in [7, 8] {
+        let mut host = MemoryHost::default();
+        host.set_feature_level(level);
+        let mut client = host.connect();
+        works(&mut client, FILLED);
+        for (statement, rows) in statements {
+            client.ingested = 0;
+            let answer = client.query(statement, &lines);
+            assert!(!answer.contains("ERROR"), "{statement}: {answer}");
+            assert_eq!(client.ingested, if level == 8 { rows } else { 0 }, "{statement}");
+        }
+    }
+}
+
+#[test]
 fn a_load_looks_for_few_of_its_keys() {
     let (mut client, _) = clients(Nodes::One, FILLED);
     let (_, reads) = client.measure("insert into t select generate_series(201, 1200)");

@@ -59,7 +59,7 @@ impl Store {
 
 /// The commit as it would be without a stage.
 fn with_bulk(mut commit: Commit, bulk: Option<Bulk>) -> Commit {
-    let Some(Bulk { keys, ranges }) = bulk else { return commit };
+    let Some(Bulk { keys, ranges, .. }) = bulk else { return commit };
     commit.reads.extend(ranges);
     for staged in keys.within(&Span { start: Bytes::new(), end: vec![0xff; 5].into() }) {
         let sql_rows::StagedKey { key, since, intent } = staged.unwrap();
@@ -73,6 +73,13 @@ fn with_bulk(mut commit: Commit, bulk: Option<Bulk>) -> Commit {
         }
     }
     commit
+}
+
+/// The keys that lie in the new storages of a bulk.
+fn ingested_keys(bulk: &Bulk) -> usize {
+    let keys =
+        Arc::clone(&bulk.keys).within(&Span { start: Bytes::new(), end: vec![0xff; 5].into() });
+    keys.filter(|one| one.as_ref().is_ok_and(|one| bulk.new_storages.has(&one.key))).count()
 }
 
 /// Whether a key lies in a table or index, and not in the catalog.
@@ -330,6 +337,8 @@ pub(crate) struct Client {
     pub(crate) threads: usize,
     /// How many of its transactions were staged.
     pub(crate) stages: usize,
+    /// How many of their keys would have been ingested.
+    pub(crate) ingested: usize,
     /// What happens while its next stage is logged, and what becomes of that.
     pub(crate) while_staging: Option<Box<dyn FnOnce() -> Result<(), Outcome> + Send>>,
     /// What it has asked to reserve last.
@@ -524,6 +533,7 @@ impl MemoryHost {
             last_snapshot: Timestamp(0),
             threads: 0,
             stages: 0,
+            ingested: 0,
             while_staging: None,
             reserved: Vec::new(),
             staged: None,

@@ -7,6 +7,7 @@ mod commit_notices;
 mod commits;
 mod effects;
 mod holds;
+mod ingestion;
 mod late_opens;
 mod locks;
 mod lost_copy;

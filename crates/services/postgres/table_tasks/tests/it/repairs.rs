@@ -7,7 +7,7 @@
 use crate::client::{Client, addition, row, storage};
 use crate::cluster::{Cluster, FIRST, Fate, SECOND};
 use crate::commits::command;
-use crate::stages::{commit, staging_of, tiny};
+use crate::stages::{commit, ingestion_of, staging_of, tiny};
 use bytes::Bytes;
 use clocks::GroupId;
 use mutants::{Assertions, Bug, plant};
@@ -384,6 +384,30 @@ fn a_storage_loses_its_moved_rows_if_the_first_group_has_lost_its_creation() {
         0
     );
     assert_eq!(world.audit(), Ok(vec![true, true]));
+}
+
+/// Trap: the rows are older than their commit, so the rollback does not reach their timestamp.
+#[test]
+fn a_rollback_deletes_the_rows_that_a_discarded_commit_has_published() {
+    const NEW: u32 = 65;
+    let (_tiny, mut world) = (tiny(), World::new(0));
+    world.cluster.begin_stamps();
+    let client = world.client();
+    let rows: Vec<Bytes> = (0..7).map(|number| row(NEW, number)).collect();
+    let mut staging = world.cluster.run(ingestion_of(&client, &rows, &[NEW]));
+    let attempts = table_tasks::Attempts::new(1);
+    assert!(world.cluster.run(client.tables.stage(&client.host, &attempts, &mut staging)).is_ok());
+    world.add(&[20, 30]);
+    let entries = world.cluster.entries(GROUPS[1]);
+    world.add(&[20, 30]);
+    assert!(matches!(world.cluster.run(commit(&client, staging)), Ending::Committed(_)));
+    world.cluster.run(client.add(&rows[5..]));
+    world.revive(GROUPS[1], entries);
+    let findings = world.repair(TornTransactions::RollBack);
+    assert_eq!(findings.discarded_writes.get(&NEW), Some(&7));
+    let reader = world.cluster.reader(FIRST);
+    let left = reader.scan(&storage(NEW), sql_rows::Direction::Ascending, 9, reader.clock());
+    assert_eq!((left, reader.count(NEW)), (Ok(Vec::new()), Ok(Default::default())));
 }
 
 #[test]

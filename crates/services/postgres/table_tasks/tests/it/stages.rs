@@ -7,7 +7,7 @@ use clocks::GroupId;
 use mutants::{ShrunkThresholds, Threshold};
 use sql_rows::limits::{SHORT_RETENTION, STAGES_LEVEL, STAGES_MAX};
 use sql_rows::{Command, Commit, Intent, StageCommand, StageEntry, Staged, StagedKey};
-use sql_transactions::Bulk;
+use sql_transactions::{Bulk, NewStorages};
 use std::sync::Arc;
 use table_tasks::{
     Attempts, Blocker, Ending, SnapshotUse, Staging, Unstaged, WaitReason, leader_tasks,
@@ -28,13 +28,20 @@ fn cluster() -> (Cluster, Vec<Bytes>) {
 }
 
 pub(crate) async fn staging_of(client: &Client, rows: &[Bytes]) -> Staging {
+    ingestion_of(client, rows, &[]).await
+}
+
+/// Adds one to each row, and says that the transaction has created the `new` storages.
+pub(crate) async fn ingestion_of(client: &Client, rows: &[Bytes], new: &[u32]) -> Staging {
     let numbers = client.read(rows).await;
     let staged = |write: sql_rows::Write| {
         let intent = Intent::Put(write.value.expect("it adds"));
         StagedKey { key: write.key, since: Some(numbers.0), intent }
     };
     let keys: Vec<StagedKey> = addition(rows, &numbers).writes.into_iter().map(staged).collect();
-    Staging::new(&*client.host, Bulk { keys: Arc::new(keys), ranges: Vec::new() }, Arc::default())
+    let new_storages = NewStorages { numbers: new.to_vec(), since: numbers.0 };
+    let bulk = Bulk { keys: Arc::new(keys), ranges: Vec::new(), new_storages };
+    Staging::new(&*client.host, bulk, Arc::default())
 }
 
 pub(crate) async fn commit(client: &Client, mut staging: Staging) -> Ending {
@@ -58,7 +65,7 @@ pub(crate) async fn commit(client: &Client, mut staging: Staging) -> Ending {
     }
 }
 
-fn stages(cluster: &mut Cluster) -> usize {
+pub(crate) fn stages(cluster: &mut Cluster) -> usize {
     let of_group = |number| cluster.reader(GroupId(FIRST.0 + number)).stages().unwrap().len();
     (0..3).map(of_group).sum()
 }
@@ -177,7 +184,8 @@ fn a_delete_that_finds_no_place_on_a_short_disk_gives_up_its_hold() {
     let mut used = SnapshotUse::new(&client.tables, 7);
     used.set(&*client.host, Some(at));
     used.set_frees_space(true);
-    let bulk = Bulk { keys: Arc::new(vec![deletion(rows[0].clone())]), ranges: Vec::new() };
+    let keys = Arc::new(vec![deletion(rows[0].clone())]);
+    let bulk = Bulk { keys, ranges: Vec::new(), new_storages: NewStorages::default() };
     let staging = Staging::new(&*client.host, bulk, Arc::default());
     let waited = cluster.run(client.host.within(SHORT_RETENTION, commit(&client, staging)));
     assert!(waited.is_none() && stages(&mut cluster) == STAGES_MAX);

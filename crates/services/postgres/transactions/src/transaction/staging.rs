@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use mutants::{Bug, Threshold, planted};
-use sql_rows::limits::{FIXED_STORAGES, STAGED_BYTES, STAGED_KEYS};
+use sql_rows::limits::{FIXED_STORAGES, INGESTION_LEVEL, STAGED_BYTES, STAGED_KEYS};
 use sql_rows::{Intent, Read, Span, StagedKey, Timestamp};
 
 use super::Transaction;
@@ -14,7 +14,7 @@ use super::key_reads::since;
 use super::runs::Frozen;
 use crate::reserved_rows::storage_of;
 use crate::spill::SpillError;
-use crate::{Bulk, KeyStream, SortedKeys};
+use crate::{Bulk, KeyStream, NewStorages, SortedKeys};
 
 /// The outbox's effects and the notifications. A transaction can have any number of them.
 pub const OUTBOX_STORAGES: [u32; 5] = [2, 6, 7, 11, 14];
@@ -50,7 +50,8 @@ impl Transaction {
         self.split(is_spilled).unwrap_or_else(|failure| {
             (self.writes, self.key_reads) = Default::default();
             self.is_sealed = true;
-            Some(Bulk { keys: Arc::new(Unreadable(failure)), ranges: Vec::new() })
+            let keys = Arc::new(Unreadable(failure));
+            Some(Bulk { keys, ranges: Vec::new(), new_storages: NewStorages::default() })
         })
     }
 
@@ -102,7 +103,10 @@ impl Transaction {
         }
         self.reads = Default::default();
         rest.into_iter().for_each(|read| self.reads.note(read.span, read.since));
-        Ok(is_shared.then_some(Bulk { keys, ranges }))
+        let may_ingest = self.feature_level() >= INGESTION_LEVEL;
+        let numbers = if may_ingest { self.new_storages.clone() } else { Vec::new() };
+        let new_storages = NewStorages { numbers, since: self.timestamp() };
+        Ok(is_shared.then_some(Bulk { keys, ranges, new_storages }))
     }
 }
 

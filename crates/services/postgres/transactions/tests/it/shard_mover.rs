@@ -2,9 +2,11 @@
 
 use bytes::Bytes;
 use clocks::GroupId;
-use sql_rows::limits::MOVES_LEVEL;
+use mutants::{Assertions, Bug, plant};
+use sql_rows::limits::{INGESTION_LEVEL, MOVES_LEVEL};
 use sql_rows::{
-    Command, Commit, Direction, Outcome, Read, Reader, ShardCommand, Span, Timestamp, Write,
+    Command, Commit, Direction, IngestEntry, Outcome, Read, Reader, ShardCommand,
+    SortedRowsBuilder, Span, StageCommand, Staged, Timestamp, Write,
 };
 use sql_transactions::{Action, ShardMover};
 use store::Proposable;
@@ -96,6 +98,40 @@ fn key(row: &str) -> Bytes {
 
 fn table() -> Span {
     Span::prefix(b"t00")
+}
+
+/// Ingests and publishes a storage within the moving span before the command with this number.
+/// Returns the rows and the count that arrive, or `None` if the span has left by then.
+fn arrival_of_ingested_rows(command: usize) -> Option<(usize, u64)> {
+    let (mut groups, mut commands, mut is_published) =
+        (Groups::of_level(INGESTION_LEVEL), 0, false);
+    groups.write("t009", Some("old"));
+    groups.run(1, |groups, _| {
+        commands += 1;
+        if commands != command + 1 || groups.has_departed() {
+            return true;
+        }
+        let mut rows = SortedRowsBuilder::default();
+        ["t001a", "t001b"].iter().for_each(|row| rows.push(row.as_bytes(), b"new"));
+        let (rows, since) = (rows.finish().unwrap(), groups.reader(GROUPS[0]).clock());
+        let entry = IngestEntry { transaction: 7, number: 0, began: 0, since, rows };
+        groups.enter(GROUPS[0], &Command::Stage(StageCommand::Ingest(entry)));
+        let stage = Some(Staged { transaction: 7, entries: 1 });
+        let outcome = groups.enter(GROUPS[0], &Command::Commit(Commit { stage, ..<_>::default() }));
+        is_published = matches!(outcome, Outcome::Committed(_));
+        true
+    });
+    let count = groups.reader(GROUPS[1]).count(u32::from_be_bytes(*b"t001")).unwrap();
+    is_published.then(|| (groups.rows(GROUPS[1]).len(), count.rows))
+}
+
+#[test]
+fn a_storage_that_is_published_during_a_move_arrives() {
+    let arrivals = || (0..).map_while(arrival_of_ingested_rows).collect::<Vec<_>>();
+    let all = arrivals();
+    assert!(all.len() > 4 && all.iter().all(|arrived| *arrived == (3, 2)), "{all:?}");
+    let _planted = plant(Some(Bug::PublicationMissed), Assertions::On);
+    assert_ne!(arrivals(), all);
 }
 
 #[test]

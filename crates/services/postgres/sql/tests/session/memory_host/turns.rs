@@ -162,6 +162,7 @@ impl Client {
             Need::AutonomousCommit { commit, .. } => self.commit(*commit),
             Need::Stage(bulk) => {
                 let staged = self.while_staging.take().map_or(Ok(()), |meanwhile| meanwhile());
+                self.ingested += super::ingested_keys(&bulk);
                 self.staged = staged.is_ok().then_some(*bulk);
                 self.stages += 1;
                 Answer::Staged(staged)
