@@ -57,7 +57,11 @@ impl SortedRowsBuilder {
 }
 
 impl SortedRows {
-    pub(super) fn decode(encoded: Bytes) -> Result<SortedRows, DecodeError> {
+    /// Reads what [`SortedRows::encoded`] has returned.
+    ///
+    /// # Errors
+    /// As [`SortedRowsBuilder::finish`], or if the bytes are cut off.
+    pub fn decode(encoded: Bytes) -> Result<SortedRows, DecodeError> {
         let (mut first_key, mut longest_key) = (None, 0);
         let mut counts: Vec<([u8; STORAGE_BYTES], RowCount)> = Vec::new();
         let last_key = walk(&encoded, |key, value| {
@@ -82,7 +86,9 @@ impl SortedRows {
         Ok(SortedRows { encoded, first_key, last_key: last_key.into(), longest_key, counts })
     }
 
-    pub(super) fn encoded(&self) -> &Bytes {
+    /// Their bytes in the log.
+    #[must_use]
+    pub fn encoded(&self) -> &Bytes {
         &self.encoded
     }
 

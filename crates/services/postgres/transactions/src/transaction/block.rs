@@ -2,12 +2,16 @@
 //!
 //! A block has its records, then where each of them ends (u32), then their count (u32). A record is
 //! the length of its key (u32), twice its number plus one if it has a value (u64), key and value.
+//!
+//! The records of a sorted batch have one number, and their keys differ little. A block of these is
+//! stored *packed* if that halves it: its [`SortedRows`], the number (u64), and the count 0.
 
 use std::cell::RefCell;
 use std::sync::{Arc, OnceLock, Weak};
 
 use bytes::{Buf, BufMut, Bytes};
 use mutants::Threshold;
+use sql_rows::{SortedRows, SortedRowsBuilder};
 
 use crate::spill::{BlockFile, SpillError, TempSpace};
 
@@ -37,6 +41,21 @@ pub(super) struct Block {
 }
 
 impl Block {
+    fn of(bytes: Bytes) -> Option<Block> {
+        let (packed, count) = bytes.split_last_chunk()?;
+        let records = u32::from_be_bytes(*count) as usize;
+        if records > 0 {
+            return Some(Block { bytes, records });
+        }
+        let (rows, number) = packed.split_last_chunk()?;
+        let (rows, number) = (SortedRows::decode(bytes.slice_ref(rows)).ok()?, *number);
+        let bytes = Vec::with_capacity(BLOCK_BYTES + BLOCK_BYTES / 4);
+        let mut block = BlockBuilder { bytes, ..BlockBuilder::default() };
+        rows.for_each(|key, value| block.put(key, u64::from_be_bytes(number), Some(value)));
+        let records = block.put_ends();
+        Some(Block { bytes: block.bytes.into(), records })
+    }
+
     fn number_at(&self, offset: usize) -> usize {
         (&self.bytes[offset..]).get_u32() as usize
     }
@@ -122,8 +141,7 @@ impl OpenFile {
         let own = self.0.as_ref().filter(|(_, cell)| Arc::ptr_eq(cell, &handle.file));
         let file = own.map(|(file, _)| file).or(handle.file.get());
         let bytes = file.expect("other files are closed").read(handle.place)?;
-        let count = bytes.last_chunk().ok_or_else(SpillError::damaged)?;
-        Ok(Block { records: u32::from_be_bytes(*count) as usize, bytes })
+        Block::of(bytes).ok_or_else(SpillError::damaged)
     }
 
     pub(super) fn close(&mut self) {
@@ -168,6 +186,8 @@ pub(super) struct BlockBuilder {
     ends: Vec<u32>,
     first_key: Box<[u8]>,
     least_number: u64,
+    /// The same records, as long as they can be packed.
+    packed: Option<SortedRowsBuilder>,
 }
 
 impl BlockBuilder {
@@ -183,14 +203,30 @@ impl BlockBuilder {
     pub(super) fn push(&mut self, Record { key, number, value }: &Record) {
         if self.is_empty() {
             (self.first_key, self.least_number) = (key[..].into(), *number);
+            self.packed = Some(SortedRowsBuilder::default());
         }
-        let short = |length: usize| u32::try_from(length).expect("keys and rows have a limit");
+        match (&mut self.packed, value) {
+            (Some(packed), Some(value)) if *number == self.least_number => packed.push(key, value),
+            _ => self.packed = None,
+        }
         self.least_number = self.least_number.min(*number);
+        self.put(key, *number, value.as_deref());
+    }
+
+    fn put(&mut self, key: &[u8], number: u64, value: Option<&[u8]>) {
+        let short = |length: usize| u32::try_from(length).expect("keys and rows have a limit");
         self.bytes.put_u32(short(key.len()));
         self.bytes.put_u64(number << 1 | u64::from(value.is_some()));
         self.bytes.extend_from_slice(key);
-        self.bytes.extend_from_slice(value.as_deref().unwrap_or_default());
+        self.bytes.extend_from_slice(value.unwrap_or_default());
         self.ends.push(short(self.bytes.len()));
+    }
+
+    /// Ends the block, and returns the number of its records.
+    fn put_ends(&mut self) -> usize {
+        let count = self.ends.len();
+        self.ends.drain(..).chain([count as u32]).for_each(|end| self.bytes.put_u32(end));
+        count
     }
 
     /// Moves the records to a file.
@@ -199,10 +235,54 @@ impl BlockBuilder {
         open: &mut OpenFile,
         space: &TempSpace,
     ) -> Result<BlockHandle, SpillError> {
-        let count = self.ends.len() as u32;
-        self.ends.drain(..).chain([count]).for_each(|end| self.bytes.put_u32(end));
+        self.put_ends();
+        // Duplicates of a unique key, and the rows of fixed storages, cannot be packed.
+        let packed = self.packed.take().and_then(|packed| packed.finish().ok());
+        if let Some(rows) = packed.filter(|rows| 2 * rows.encoded().len() <= self.bytes.len()) {
+            self.bytes.clear();
+            self.bytes.extend_from_slice(rows.encoded());
+            self.bytes.put_u64(self.least_number);
+            self.bytes.put_u32(0);
+        }
         let (file, place) = open.append(&mut self.bytes, space)?;
         let first_key = std::mem::take(&mut self.first_key);
         Ok(BlockHandle { first_key, least_number: self.least_number, file, place })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Writes a block and reads it back. Returns its size in the file.
+    fn stored_bytes(records: &[Record]) -> u64 {
+        let (mut block, mut file) = (BlockBuilder::default(), OpenFile::default());
+        let space = TempSpace::default();
+        records.iter().for_each(|record| block.push(record));
+        let handle = block.write(&mut file, &space).unwrap();
+        let read = file.read(&handle).unwrap();
+        let fields = |Record { key, number, value }| (key, number, value);
+        let read = (0..read.records).map(|record| fields(read.record(record)));
+        assert!(read.eq(records.iter().cloned().map(fields)));
+        space.progress.temporary_bytes()
+    }
+
+    #[test]
+    fn only_the_puts_of_one_sorted_batch_are_packed() {
+        let entry = |row: u8| {
+            let key = Bytes::from([&b"tab:value"[..], &[row]].concat());
+            Record { value: Some(key.slice(9..)), key, number: 7 }
+        };
+        let batch: Vec<Record> = (0..100).map(entry).collect();
+        assert!(stored_bytes(&batch) < 5 * 100);
+        let last = [
+            Record { number: 8, ..entry(100) },
+            Record { number: 6, ..entry(100) },
+            Record { value: None, ..entry(100) },
+            Record { value: Some(Bytes::new()), ..entry(99) },
+        ];
+        for last in last {
+            assert!(stored_bytes(&[&batch[..], &[last]].concat()) > 20 * 100);
+        }
     }
 }
