@@ -209,7 +209,7 @@ fn has_changed_since(batch: &Batch, reads: &ReadPieces) -> Result<bool, Stop> {
             let (key, record) = pair?;
             read_bytes += key.len() + record.len();
             // Only the transaction that ingests a row can have read its storage before.
-            let version = Version::borrowed(&record)?;
+            let version = Version::borrowed(&key, &record)?;
             if is_later(version.at, *since) && !version.is_ingested {
                 return Ok(true);
             }

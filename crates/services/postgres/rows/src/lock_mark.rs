@@ -105,7 +105,7 @@ pub(crate) fn is_marked_since(batch: &Batch, read: &Read) -> Result<bool, Stop> 
         return Ok(false);
     }
     let record = batch.overlay.get(&key_layout::now(batch.layout, &read.span.start))?;
-    Ok(record.map(Version::decode).transpose()?.is_some_and(|mark| mark.at > read.since))
+    Ok(Version::found(&read.span.start, record)?.is_some_and(|mark| mark.at > read.since))
 }
 
 impl RowMachine {
@@ -121,7 +121,7 @@ impl RowMachine {
             return Ok(());
         }
         let now = key_layout::now(batch.layout, &key);
-        let before = batch.overlay.get(&now)?.map(Version::decode).transpose()?;
+        let before = Version::found(&now, batch.overlay.get(&now)?)?;
         if before.is_none_or(|before| before.at < writer.at) {
             self.recent.add_lock_mark(writer.at);
             self.put_version(batch, writer, now, Write { key, value: None }, None);

@@ -498,7 +498,8 @@ impl Reader {
         pairs.into_iter().flatten().map(|pair| {
             let (mut key, record) = pair?;
             key.advance(PREFIX_LENGTH);
-            Ok((key, self.version(record)?))
+            let newest = Version::newest(&key, record).map_err(|_| self.view.corrupt("a row"))?;
+            Ok((key, newest))
         })
     }
 
@@ -520,7 +521,7 @@ impl Reader {
         };
         let mut result = Ok(());
         self.view.snapshot().visit(from, to, first, &mut |key, record| {
-            let version = Version::borrowed(record).map_err(|_| self.view.corrupt("a row"));
+            let version = Version::borrowed(key, record).map_err(|_| self.view.corrupt("a row"));
             match version.and_then(|version| wants_more(&key[PREFIX_LENGTH..], version)) {
                 Ok(true) => return ControlFlow::Continue(()),
                 ended => result = ended.map(drop),
@@ -553,9 +554,10 @@ impl Reader {
             return Ok(None);
         }
         let record = self.view.snapshot().get(&key_layout::now(self.view.layout(), key))?;
-        record.map(|record| self.version(record)).transpose()
+        Version::found(key, record).map_err(|_| self.view.corrupt("a row"))
     }
 
+    /// Reads a version that was replaced.
     pub(crate) fn version(&self, record: Bytes) -> Result<Version, StoreFailure> {
         Version::decode(record).map_err(|_| self.view.corrupt("a row"))
     }

@@ -311,7 +311,7 @@ impl RowMachine {
             let (from, to) = as_slices(&bounds);
             for pair in batch.overlay.scan(from, to) {
                 let (key, record) = pair?;
-                let size = Version::decode(record).map_err(corrupt)?.size();
+                let size = Version::newest(&key, record).map_err(corrupt)?.size();
                 self.counts.change(&key[PREFIX_LENGTH..], size, None);
                 keys.push(key);
             }
@@ -329,7 +329,7 @@ impl RowMachine {
     ) -> Result<(), StoreFailure> {
         let corrupt = |_| StoreFailure::CorruptState { group: batch.layout.group, record: "a row" };
         let now = key_layout::now(batch.layout, &change.key);
-        let newest = batch.overlay.get(&now)?.map(Version::decode).transpose().map_err(corrupt)?;
+        let newest = Version::found(&now, batch.overlay.get(&now)?).map_err(corrupt)?;
         // The rows of an old copy may be gone.
         let Some(newest) = newest.filter(|newest| newest.at == at) else { return Ok(()) };
         let past = key_layout::past(batch.layout, &change.key, change.replaced);

@@ -346,7 +346,7 @@ impl RowMachine {
                 continue;
             }
             let now = key_layout::now(batch.layout, &write.key);
-            let before = batch.overlay.get(&now)?.map(Version::decode).transpose()?;
+            let before = Version::found(&now, batch.overlay.get(&now)?)?;
             if !changes_nothing(&write, before.as_ref()) {
                 self.recent.add(at, &write.key);
             }

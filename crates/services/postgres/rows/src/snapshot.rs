@@ -107,6 +107,7 @@ fn check(space: u8, key: &Bytes, record: &Bytes) -> Result<(), DecodeError> {
         DECISIONS => Decision::decode(record).map(drop),
         SHARDS => shard_table::decode(record).map(drop),
         RESERVATIONS => reservations::decode(record).map(drop),
+        NOW | PIECES => Version::borrowed(&key[PREFIX_LENGTH..], &record).map(drop),
         _ => Version::decode(record).map(drop),
     }
 }

@@ -240,7 +240,7 @@ impl Collection {
                 let now = || key_layout::now(layout, &key);
                 // A deleted row may have been written again since.
                 let newest = if may_be_deleted { state.get(&now())? } else { None };
-                let newest = newest.map(Version::decode).transpose().map_err(corrupt)?;
+                let newest = Version::found(&key, newest).map_err(corrupt)?;
                 let is_gone = |newest: Version| newest.at == at && newest.value.is_none();
                 if newest.is_some_and(is_gone) || step.dropped(&key, at)?.is_some() {
                     step.removed.delete(now());
@@ -303,7 +303,7 @@ impl Step<'_> {
         let Some(storage) = abandoned(key) else { return Ok(None) };
         let corrupt = |_| StoreFailure::CorruptState { group: self.layout.group, record: "a row" };
         let newest = self.state.get(&key_layout::now(self.layout, key))?;
-        let newest = newest.map(Version::decode).transpose().map_err(corrupt)?;
+        let newest = Version::found(key, newest).map_err(corrupt)?;
         let is_revoked = newest.is_some_and(|newest| newest.value.is_none() || newest.at > at);
         Ok((!is_revoked || planted(Bug::RevokedDropCollected)).then_some(storage))
     }

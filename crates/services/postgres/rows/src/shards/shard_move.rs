@@ -173,7 +173,7 @@ impl RowMachine {
         for MovedRow { key, versions } in rows {
             self.collection.on_arrival(&key);
             let now = key_layout::now(batch.layout, &key);
-            let mut known = batch.overlay.get(&now)?.map(Version::decode).transpose()?;
+            let mut known = Version::found(&now, batch.overlay.get(&now)?)?;
             if known.as_ref().is_some_and(is_gone) {
                 known = None;
                 // Without the deletion, readers would find what was there before.

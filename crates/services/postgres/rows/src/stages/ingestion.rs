@@ -126,7 +126,7 @@ impl Claim {
             let (from, to) = as_slices(&bounds);
             for pair in batch.overlay.scan(from, to) {
                 let (key, record) = pair?;
-                let version = Version::borrowed(&record)?;
+                let version = Version::borrowed(&key, &record)?;
                 if !version.is_ingested || version.at != self.at {
                     continue;
                 }
@@ -262,7 +262,8 @@ impl RowMachine {
                 let bounds = key_layout::in_space(batch.layout, space, &own);
                 let (from, to) = as_slices(&bounds);
                 for pair in batch.overlay.scan(from, to) {
-                    let version = Version::decode(pair?.1)?;
+                    let (key, record) = pair?;
+                    let version = Version::borrowed(&key, &record)?;
                     if version.value.is_some() || version.at > horizon {
                         return Ok(false);
                     }
@@ -305,9 +306,8 @@ fn write_rows(batch: &mut Batch, rows: &SortedRows, at: Timestamp) {
     rows.for_each(|key, value| {
         out.put_slice(if space_of(key) == NOW { &of_rows } else { &of_pieces });
         out.put_slice(key);
-        let key = out.split().freeze();
-        let (value, replaced_another, is_ingested) = (Some(value), false, true);
-        Version { at, value, replaced_another, is_ingested }.put(&mut out);
-        batch.overlay.put(key, out.split().freeze());
+        let now = out.split().freeze();
+        version::put_ingested(&mut out, (key, value), at);
+        batch.overlay.put(now, out.split().freeze());
     });
 }

@@ -58,7 +58,7 @@ impl<'a> NewestVersions<'a> {
             }
         };
         let corrupt = |_| StoreFailure::CorruptState { group: layout.group, record: "a row" };
-        record.map(Version::decode).transpose().map_err(corrupt)
+        Version::found(key, record).map_err(corrupt)
     }
 }
 

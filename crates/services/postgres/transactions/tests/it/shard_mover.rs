@@ -112,7 +112,7 @@ fn arrival_of_ingested_rows(command: usize) -> Option<(usize, u64)> {
             return true;
         }
         let mut rows = SortedRowsBuilder::default();
-        ["t001a", "t001b"].iter().for_each(|row| rows.push(row.as_bytes(), b"new"));
+        ["t001a", "t001b"].iter().for_each(|row| rows.push(row.as_bytes(), b"a"));
         let (rows, since) = (rows.finish().unwrap(), groups.reader(GROUPS[0]).clock());
         let entry = IngestEntry { transaction: 7, number: 0, began: 0, since, rows };
         groups.enter(GROUPS[0], &Command::Stage(StageCommand::Ingest(entry)));

@@ -13,9 +13,14 @@ use sql_rows::{
 use std::ops::Range;
 use store::Proposable;
 
+/// As in an index, most values repeat the end of their keys.
+fn value_of(key: &Bytes) -> Bytes {
+    if key.ends_with(&[2]) { Bytes::from_static(b"new") } else { key.slice(key.len() - 4..) }
+}
+
 fn ingest_keys(transaction: u128, number: u32, keys: impl IntoIterator<Item = Bytes>) -> Command {
     let mut rows = SortedRowsBuilder::default();
-    keys.into_iter().for_each(|key| rows.push(&key, b"new"));
+    keys.into_iter().for_each(|key| rows.push(&key, &value_of(&key)));
     let (since, rows) = (Timestamp(1), rows.finish().expect("they ascend"));
     Command::Stage(StageCommand::Ingest(IngestEntry { transaction, number, began: 0, since, rows }))
 }
@@ -57,12 +62,16 @@ fn found(group: &Group) -> [usize; 6] {
     let (reader, all) = (group.reader(), Span { start: row(0).slice(..3), end: in_storage(99) });
     let at = reader.clock();
     let scan = |direction| DeletedRuns::default().scan(&reader, &all, direction, 99, at).unwrap();
+    let rows = reader.scan(&table(), Direction::Ascending, 99, at).unwrap();
+    let lent = scan(Direction::Ascending).into_rows();
+    assert!(rows.iter().all(|row| row.1 == value_of(&row.0) && lent.contains(row)));
+    let is_found = |key: &Bytes| reader.get(key, at).unwrap() == Some(value_of(key));
     [
-        scan(Direction::Ascending).len() - 2,
+        lent.len() - 2,
         scan(Direction::Descending).len() - 2,
-        reader.scan(&table(), Direction::Ascending, 99, at).unwrap().len(),
+        rows.len(),
         reader.piece_keys(&table(), 99, at).unwrap().len(),
-        (0..99).filter(|number| reader.get(&row(*number), at).unwrap().is_some()).count(),
+        (0..99).map(row).filter(is_found).count(),
         reader.count(STORAGE).unwrap().rows as usize,
     ]
 }
@@ -266,6 +275,21 @@ fn a_restore_keeps_only_what_was_published_by_then() {
         group.enter(&fold(1, 99));
         assert_eq!(group.records() == records, rows == 0);
     }
+}
+
+#[test]
+fn an_ingested_row_is_replaced_and_collected_as_any_other() {
+    let mut group = group();
+    group.enter(&ingest(1, 0, 0..4));
+    let at = publish(&mut group, 1, 1);
+    group.commit(Vec::new(), vec![write(&row(0), None), write(&row(1), Some(1))]);
+    super::load(&mut group, 2, 2..4, &sql_rows::Intent::Delete);
+    super::fold_all(&mut group);
+    let before = group.reader().scan(&table(), Direction::Ascending, 9, at).unwrap();
+    assert_eq!(before, Vec::from_iter((0..4).map(row).map(|key| (key.clone(), value_of(&key)))));
+    group.enter(&Command::MoveHorizon(group.reader().clock()));
+    group.collect();
+    assert_eq!(rows_now(&group.copied()), 1);
 }
 
 /// Trap: scans learn of writes from the lists of changes, which name no ingested row.
