@@ -1,8 +1,8 @@
 //! One version of a row, as the engine has it.
 //!
 //! A record is a timestamp, flags and the value. An ingested entry of an index can have a *short*
-//! one instead, since its value repeats the end of its key: the timestamp without leading zeros, and
-//! the length of the value. Only a row's newest version can be short, and it is read with its key.
+//! one instead, since its value repeats the end of its key: the timestamp without leading zeros,
+//! and the value's length. Only a row's newest version can be short, and it is read with its key.
 
 use crate::Timestamp;
 use bytes::{Buf, BufMut, Bytes, BytesMut};

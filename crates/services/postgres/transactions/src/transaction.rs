@@ -440,7 +440,7 @@ impl Transaction {
         self.writes.write(key, Some(value));
     }
 
-    /// Writes many rows of one table, in the order of their keys. They need not pass through memory.
+    /// Writes many rows of one table, sorted by key. They need not pass through memory.
     pub fn put_sorted(
         &mut self,
         rows: impl DoubleEndedIterator<Item = Row> + Clone,

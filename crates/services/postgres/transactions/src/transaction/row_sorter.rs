@@ -106,11 +106,11 @@ mod tests {
         /// Trap: a key that ends in zeros has the same prefix as a shorter one.
         #[test]
         fn a_batch_is_the_set_of_its_rows(
-            rows in vec((prop_oneof![Just(0), Just(14)], vec(0..2_u8, 0..4), vec(0..2_u8, 0..2)), 0..40),
+            rows in vec((any::<bool>(), vec(0..2_u8, 0..4), vec(0..2_u8, 0..2)), 0..40),
         ) {
             let (mut sorter, mut model) = (RowSorter::default(), BTreeSet::new());
-            for (zeros, end, value) in rows {
-                let key = [vec![0; zeros], end].concat();
+            for (is_long, end, value) in rows {
+                let key = [vec![0; if is_long { 14 } else { 0 }], end].concat();
                 sorter.push(&key, &value);
                 model.insert((Bytes::from(key), Bytes::from(value)));
             }

@@ -2,7 +2,6 @@
 
 use bytes::Bytes;
 use clocks::GroupId;
-use mutants::{Assertions, Bug, plant};
 use sql_rows::limits::{INGESTION_LEVEL, MOVES_LEVEL};
 use sql_rows::{
     Command, Commit, Direction, IngestEntry, Outcome, Read, Reader, ShardCommand,
@@ -127,11 +126,8 @@ fn arrival_of_ingested_rows(command: usize) -> Option<(usize, u64)> {
 
 #[test]
 fn a_storage_that_is_published_during_a_move_arrives() {
-    let arrivals = || (0..).map_while(arrival_of_ingested_rows).collect::<Vec<_>>();
-    let all = arrivals();
+    let all: Vec<_> = (0..).map_while(arrival_of_ingested_rows).collect();
     assert!(all.len() > 4 && all.iter().all(|arrived| *arrived == (3, 2)), "{all:?}");
-    let _planted = plant(Some(Bug::PublicationMissed), Assertions::On);
-    assert_ne!(arrivals(), all);
 }
 
 #[test]

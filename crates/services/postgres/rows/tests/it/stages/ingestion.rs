@@ -292,6 +292,17 @@ fn an_ingested_row_is_replaced_and_collected_as_any_other() {
     assert_eq!(rows_now(&group.copied()), 1);
 }
 
+#[test]
+fn a_move_learns_of_the_published_rows_in_its_span() {
+    let mut group = group();
+    group.enter(&ingest(1, 0, 0..4));
+    let (at, span) = (publish(&mut group, 1, 1), Span { start: row(1), end: row(3) });
+    let changed = |after| group.reader().changed(&span, Timestamp(after)).unwrap().len();
+    assert_eq!([changed(at.0 - 1), changed(at.0)], [4, 0]);
+    let _planted = plant(Some(Bug::PublicationMissed), Assertions::On);
+    assert_eq!(changed(at.0 - 1), 0);
+}
+
 /// Trap: scans learn of writes from the lists of changes, which name no ingested row.
 #[test]
 fn a_run_of_deleted_rows_does_not_hide_what_is_ingested_later() {
