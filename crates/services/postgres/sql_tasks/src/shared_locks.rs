@@ -269,7 +269,15 @@ impl State {
     }
 
     fn lock(&mut self, owner: Owner, key: &Bytes, strength: Strength, waits: bool) -> Attempt {
-        self.table.lock(owner.0, key, strength == Strength::Exclusive, waits)
+        let before = self.table.wanted_by(owner.0).filter(|wanted| *wanted != key).cloned();
+        let attempt = self.table.lock_in_turn(owner.0, key, strength == Strength::Exclusive, waits);
+        // It has left the line for a lock that may be free, so no release would wake the next one.
+        if let Some(left) = before.filter(|wanted| self.table.wanted_by(owner.0) != Some(wanted))
+            && self.table.is_free(&left)
+        {
+            self.wake_first(&left);
+        }
+        attempt
     }
 
     /// Frees locks, and the session's place in line.

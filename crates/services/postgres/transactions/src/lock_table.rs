@@ -125,8 +125,33 @@ impl LockTable {
         attempt
     }
 
+    /// The same for an owner whose statement begins again when it is woken. It keeps its turn while
+    /// it takes the locks that come before the awaited one, and must end by [`LockTable::unlock`].
+    pub fn lock_in_turn(
+        &mut self,
+        owner: u64,
+        key: &Bytes,
+        exclusive: bool,
+        waits: bool,
+    ) -> Attempt {
+        let has_turn = self.waiting.get(&owner).is_some_and(|wanted| {
+            wanted.key != key
+                && self.next(&wanted.key) == Some(owner)
+                && !self.is_closed_to(owner, &wanted.key)
+        });
+        if has_turn && self.can_take(owner, key, exclusive) {
+            self.insert(owner, key, exclusive);
+            return Attempt::Taken;
+        }
+        self.lock(owner, key, exclusive, waits)
+    }
+
     /// Has the owner that has waited longest get an exclusive lock next, unless another one does.
+    /// A free lock goes to the first owner that asks, or two waiters could pass it back and forth.
     fn pass_on(&mut self, key: Bytes) {
+        if self.is_free(&key) {
+            return;
+        }
         let is_in_line = |it: &Wanted| it.key == key && it.exclusive && it.blockers.is_empty();
         let in_line = self.waiting.iter().filter(|(_, wanted)| is_in_line(wanted));
         if let Some((owner, _)) = in_line.min_by_key(|(_, wanted)| wanted.ticket) {
@@ -265,6 +290,11 @@ impl LockTable {
         if is_set(key) {
             self.sets.entry(owner).or_default().insert(key.clone());
         }
+    }
+
+    /// Whether no owner holds a lock with this name.
+    pub fn is_free(&self, key: &Bytes) -> bool {
+        !self.locks.contains_key(key)
     }
 
     /// Whether the owner has the lock, at least as strongly.

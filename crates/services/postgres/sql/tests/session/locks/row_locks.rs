@@ -170,3 +170,26 @@ fn a_search_for_a_child_by_its_primary_key_counts_as_a_look() {
     works(&mut holder, "update carts set x = 1 where id = 1");
     fails(&holder.query("commit", ""), "40001");
 }
+
+/// A statement begins again when it is woken, and first takes the locks that it had before.
+#[test]
+fn a_waiter_keeps_its_turn_while_it_takes_its_earlier_locks_again() {
+    let schema = "create table t (id int primary key, n int); create table c (t int references t);
+        insert into t values (1, 0), (2, 0), (3, 0)";
+    let lock = "select from t where id = 3 for update";
+    let [one, two] = [1, 2].map(|id| format!("update t set n = 1 where id in ({id}, 3)"));
+    for [held, first, second] in [[lock, &one, &two], ["insert into c values (3)", lock, lock]] {
+        for mut clients in super::clusters::<3>(schema) {
+            clients.iter_mut().for_each(|client| _ = client.measure("begin"));
+            let [mut holder, mut waiter, mut last] = clients;
+            holder.measure(held);
+            assert_eq!(waiter.query(first, ""), "waits\n", "{first}");
+            assert_eq!(last.query(second, ""), "waits\n", "{second}");
+            holder.measure("commit");
+            for mut client in [waiter, last] {
+                assert_ne!(client.resume(), "waits\n", "{first}");
+                assert_eq!(client.query("commit", ""), "COMMIT\n", "{first}");
+            }
+        }
+    }
+}

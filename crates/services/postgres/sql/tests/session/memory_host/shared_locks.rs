@@ -118,7 +118,12 @@ impl SharedLocks {
 
 impl Locks for SharedLocks {
     fn lock(&self, owner: Owner, key: &Bytes, strength: Strength, waits: bool) -> Attempt {
-        self.table.lock().unwrap().lock(owner.0, key, strength == Strength::Exclusive, waits)
+        self.table.lock().unwrap().lock_in_turn(
+            owner.0,
+            key,
+            strength == Strength::Exclusive,
+            waits,
+        )
     }
 
     fn await_change(&self, owner: Owner, row: &Bytes) -> Attempt {
