@@ -263,6 +263,13 @@ impl Sequences {
         self.set.clear();
     }
 
+    /// The statement runs at another node instead. Its numbers are lost, since they would be out of
+    /// order, or given again after a restart, by the time that the session comes back.
+    pub(crate) fn withdraw_statement(&mut self) {
+        self.end_statement();
+        self.taken.clear();
+    }
+
     fn spend_used(&mut self) {
         self.firm.clear();
         self.dropped_at.clear();

@@ -117,7 +117,7 @@ impl Session {
         self.task = None;
         self.context.temp_space.progress.begin(None);
         self.context.statement.run = Run::default();
-        self.context.sequences.end_statement();
+        self.context.sequences.withdraw_statement();
         self.context.locks.end_session_locks();
         self.context.end_attempts(false);
         self.context.forget_notices_from(0);
