@@ -270,6 +270,7 @@ impl ClusterSnapshot {
         };
         match opened {
             Ok(snapshots) => {
+                self.check_routes(&snapshots.routes)?;
                 let snapshots = Arc::new(snapshots);
                 *open = Some((now, Arc::clone(&snapshots)));
                 self.needs_routes.store(false, Relaxed);

@@ -192,7 +192,7 @@ impl SessionRunner {
     /// For a transaction that has nothing left to do under its locks once it is committed.
     fn announcement(&self, session: &Session, commit: &Commit) -> Option<Announcement> {
         let is_plain = !session.holds_tables() && session.account_changes().is_empty();
-        let since = self.snapshot.as_ref().filter(|_| is_plain)?.timestamp();
+        let since = self.snapshot.as_ref().filter(|it| is_plain && !it.is_narrow())?.timestamp();
         self.tables.announcement(&*self.host, self.number, commit, since)
     }
 

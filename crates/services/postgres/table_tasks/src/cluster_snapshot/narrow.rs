@@ -13,7 +13,8 @@ use crate::lock;
 use clocks::GroupId;
 use mutants::{Bug, planted};
 use sql_rows::{Reader, Span, Timestamp, is_shared};
-use sql_transactions::{Route, SnapshotScope, Unready};
+use sql_transactions::{Route, Routes, SnapshotScope, Unready};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
 
 /// The groups whose rows a snapshot of a spread database was asked for.
@@ -119,6 +120,16 @@ impl ClusterSnapshot {
 
     pub(super) fn check_reopening(&self) -> Result<(), Unready> {
         match self.narrow.needs_first_reader && !planted(Bug::NarrowKeepsTimestamp) {
+            true => self.touch_several(),
+            false => Ok(()),
+        }
+    }
+
+    /// Must follow each reopening. Rows that have arrived since may have acknowledged changes from
+    /// before the snapshot's beginning, with later timestamps.
+    pub(super) fn check_routes(&self, routes: &Arc<Routes>) -> Result<(), Unready> {
+        let first = self.home.as_ref().filter(|_| self.is_narrow());
+        match first.is_some_and(|(_, first)| !Arc::ptr_eq(first, routes)) {
             true => self.touch_several(),
             false => Ok(()),
         }

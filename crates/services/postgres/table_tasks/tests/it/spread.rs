@@ -98,6 +98,17 @@ fn a_narrow_snapshot_names_the_group_that_it_lacks() {
     assert_eq!(snapshot.touched(), Touched::Several);
 }
 
+#[test]
+fn a_narrow_snapshot_reads_no_rows_that_have_arrived_since_its_beginning() {
+    let (mut cluster, rows, [client, ..]) = spread_database();
+    cluster.run(client.add(&rows[2..]));
+    let (snapshot, _) = cluster.run(client.snapshot_of(Groups::One(GROUPS[1])));
+    cluster.run(client.move_to(GROUPS[1].0, &STORAGES[2..]));
+    cluster.run(client.snapshot_of(Groups::All));
+    cluster.pass(2 * SECOND);
+    assert_eq!(snapshot.get(&rows[2]), Err(Unready::TooNarrow));
+}
+
 /// It would take the shared rows of the first timestamp for current.
 #[test]
 fn a_group_that_has_seen_no_change_of_shared_rows_has_no_narrow_snapshots() {
