@@ -167,9 +167,7 @@ impl Context {
 
     /// Rows that refer to a row which was just locked would be written within `span`.
     pub(crate) fn note_references(&mut self, children: Children, span: Span) -> Result<()> {
-        if let SnapshotScope::Group(own) = self.transaction()?.scope()
-            && self.transaction()?.places(&span)?.iter().any(|(_, group)| *group != own)
-        {
+        if self.exceeds_snapshot(&span)? {
             self.require_wide()?;
         }
         let has_room = self.transaction.dependencies.references.len() < LOCKED_ROWS;
@@ -187,11 +185,36 @@ impl Context {
         Ok(())
     }
 
-    /// The transaction looks for rows of this table, perhaps for those that refer to a locked row.
-    pub(crate) fn note_search(&mut self, table: u32) {
-        if self.locks.is_guessing() || !self.transaction.dependencies.unsearched.remove(&table) {
-            return;
+    /// Whether the snapshot is narrow, and some of these rows lie in other groups.
+    fn exceeds_snapshot(&mut self, span: &Span) -> Result<bool> {
+        let transaction = self.transaction()?;
+        let SnapshotScope::Group(own) = transaction.scope() else { return Ok(false) };
+        Ok(transaction.places(span)?.iter().any(|(_, group)| *group != own))
+    }
+
+    /// Restarts the statement unless its snapshot holds for the references to rows of this table.
+    fn cover_references(&mut self, table: u32) -> Result<()> {
+        let all = self.transaction.dependencies.references.iter();
+        let new = all.filter(|one| one.children.table.oid == table && !one.counts);
+        for span in new.map(|one| one.read.span.clone()).collect::<Vec<_>>() {
+            // This tells the host which narrow snapshot to try next.
+            self.transaction()?.check_thread(&span.start)?;
+            if self.exceeds_snapshot(&span)? {
+                self.require_wide()?;
+            }
         }
+        Ok(())
+    }
+
+    /// The transaction looks for rows of this table, perhaps for those that refer to a locked row.
+    pub(crate) fn note_search(&mut self, table: u32) -> Result<()> {
+        if self.locks.is_guessing() || !self.transaction.dependencies.unsearched.contains(&table) {
+            return Ok(());
+        }
+        if matches!(self.transaction()?.scope(), SnapshotScope::Group(_)) {
+            self.cover_references(table)?;
+        }
+        self.transaction.dependencies.unsearched.remove(&table);
         self.locks.look_for_children();
         let has_room =
             self.may_recheck() && self.transaction.dependencies.kept_snapshots < KEPT_SNAPSHOTS;
@@ -203,6 +226,7 @@ impl Context {
         for one in all.filter(|one| one.children.table.oid == table && !one.counts) {
             (one.counts, one.snapshot) = (true, snapshot.clone());
         }
+        Ok(())
     }
 
     /// For a commit that is sent only once.

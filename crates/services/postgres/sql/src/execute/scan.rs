@@ -135,7 +135,7 @@ pub(super) fn open(
 ) -> Result<Box<dyn Cursor>> {
     let scan = scan_of(node);
     if !finds_one_row(scan) {
-        context.note_search(scan.table.oid);
+        context.note_search(scan.table.oid)?;
     }
     let check = context.look();
     if check == Check::AtCommit {

@@ -456,7 +456,7 @@ fn first_row(
 fn use_referring(table: &Relation, usage: TableUse, context: &mut Context) -> Result<()> {
     let changed = (usage == TableUse::Write).then_some(table.oid);
     crate::ddl::lock_referring(context, &[table.oid], changed)?;
-    context.note_search(table.oid);
+    context.note_search(table.oid)?;
     context.locks.look_for_children();
     context.use_table(table.oid, usage)
 }
