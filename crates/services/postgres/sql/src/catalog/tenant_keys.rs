@@ -20,6 +20,8 @@ pub(crate) struct Tenancy {
     tables: usize,
     /// The names of the other indexes of these tables.
     pub(crate) other_indexes: Vec<String>,
+    /// The names of the tables that have such a column, and another primary key or none.
+    pub(crate) other_tables: Vec<String>,
 }
 
 /// The columns that lead the primary keys of several tables, and are not the whole key. `None` if
@@ -49,8 +51,13 @@ pub(crate) fn tenancy(catalog: &Catalog, name: &str) -> Option<Tenancy> {
         |own: DataType| own.oid == data_type.oid || form.is_some() && KeyForm::of(own.oid) == form;
     let fits = |table: &Relation, index: &Index| leading(table, index).is_some_and(is_like);
     let (mut storages, mut count, mut other_indexes) = (BTreeMap::new(), 0, Vec::new());
+    let mut other_tables = Vec::new();
     for table in tables(catalog) {
-        let Some(primary) = table.primary_key().filter(|key| fits(table, key)) else { continue };
+        let Some(primary) = table.primary_key().filter(|key| fits(table, key)) else {
+            let has_column = columns.range((table.oid, 0)..=(table.oid, usize::MAX)).next();
+            other_tables.extend(has_column.map(|_| table.name.clone()));
+            continue;
+        };
         count += 1;
         storages.extend(table.witness.map(|witness| (witness, primary.keys[0].descending)));
         for index in table.stored_indexes().filter(|index| index.storage != 0) {
@@ -62,7 +69,7 @@ pub(crate) fn tenancy(catalog: &Catalog, name: &str) -> Option<Tenancy> {
         }
     }
     let key = TenantKey { storages, length: length_of(form) };
-    Some(Tenancy { key, data_type, tables: count, other_indexes })
+    Some(Tenancy { key, data_type, tables: count, other_indexes, other_tables })
 }
 
 fn tables(catalog: &Catalog) -> impl Iterator<Item = &Relation> {

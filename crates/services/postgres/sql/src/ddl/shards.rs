@@ -93,6 +93,13 @@ pub(super) fn move_tenants(
     };
     if let Some(outcome) = context.statement.moved.take() {
         outcome?;
+        for table in found.other_tables {
+            let message = format!(
+                "table \"{table}\" has no primary key that begins with \"{column}\", and stays"
+            );
+            let hint = "Put that column first in its primary key, and split the database again.";
+            context.notice("NOTICE", Error::new(state::SUCCESS, message).hint(hint));
+        }
         for index in found.other_indexes {
             let message = format!("index \"{index}\" does not begin with \"{column}\", and stays");
             let hint = "Transactions that change it need several groups.";
