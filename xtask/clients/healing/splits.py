@@ -211,6 +211,35 @@ def check_queue(node: Node) -> None:
         rows(session, "drop table jobs")
 
 
+def check_numbers(session: psycopg.Connection) -> None:
+    """A redirected insert leaves no number behind at the node that has refused it."""
+    insert = "insert into orders (tenant) values (%s) returning id"
+    numbers = [rows(session, insert, tenant)[0][0] for tenant in [1, 4, 7] * 6]
+    equal(numbers, sorted(numbers))
+    rows(session, "delete from orders")
+
+
+def check_children(one: psycopg.Connection, other: psycopg.Connection) -> None:
+    """A child from before its parent's lock is not taken for a new one by another group's clock."""
+    for tenant in (4, 7):
+        rows(other, "insert into orders (tenant) values (%s)", tenant)
+        rows(one, "begin")
+        rows(one, f"select from tenants where id = {tenant} for update")
+        rows(one, "select from tenants where id = 1")
+        rows(one, f"select * from orders where tenant = {tenant}")
+        rows(other, "update orders set note = 'paid' where tenant = %s", tenant)
+        equal(code_of(one, "commit"), None)
+    rows(one, "delete from orders")
+
+
+def check_notice(session: psycopg.Connection) -> None:
+    notices: list[str | None] = []
+    session.add_notice_handler(lambda notice: notices.append(notice.message_primary))
+    rows(session, "create table carts (id int primary key, tenant int)")
+    rows(session, SPLIT)
+    equal(notices, ['table "carts" has no primary key that begins with "tenant", and stays'])
+
+
 def a_redirected_session_behaves_as_one_session() -> None:
     with Cluster(*PLACE, 3) as cluster:
         first = cluster.nodes[0]
@@ -225,6 +254,9 @@ def a_redirected_session_behaves_as_one_session() -> None:
         for session in sessions:
             check_blocks(cluster, session)
         check_pipelines(sessions[0])
+        check_numbers(sessions[0])
+        check_children(*sessions[:2])
+        check_notice(sessions[1])
         check_deadlock(*sessions[:2])
         for one, other in itertools.pairwise(sessions):
             check_lock_after_wide_commit(one, other)
