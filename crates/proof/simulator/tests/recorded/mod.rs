@@ -111,7 +111,7 @@ macro_rules! recorded {
             fn a_commit_sent_again_as_another_is_caught() =
                 Mutant::Core(Bug::CommitRepeated), 0, SERIALIZABLE;
             fn a_decision_forgotten_too_early_is_caught() =
-                Mutant::Core(Bug::DecisionForgotten), 9, INDEX;
+                Mutant::Core(Bug::DecisionForgotten), 20, INDEX;
             fn spans_that_are_not_checked_are_caught() =
                 Mutant::Core(Bug::SpansUnchecked), 0, SUM;
             fn a_check_that_misses_the_next_commit_is_caught() =
@@ -130,7 +130,7 @@ macro_rules! recorded {
             fn a_copy_that_is_read_however_old_is_caught() =
                 Mutant::Core(Bug::CopyReadOld), 1, "a snapshot holds what was committed";
             fn a_fetched_row_that_outlives_its_view_is_caught() =
-                Mutant::Core(Bug::FetchedRowOutlivesView), 1, "a snapshot does not change";
+                Mutant::Core(Bug::FetchedRowOutlivesView), 0, "a snapshot does not change";
             fn a_decision_without_those_before_it_is_caught() =
                 Mutant::Core(Bug::PendingUnread), 0, "what is counted is counted once";
             fn a_watched_key_that_is_not_compared_is_caught() =
@@ -244,7 +244,7 @@ macro_rules! recorded {
             fn terms_that_a_restored_cluster_has_again_are_caught() =
                 Mutant::Core(Bug::RestoredTermsRepeated), 0,
                 "clients follow the leaders of a restored cluster";
-            fn rows_read_while_they_are_held_are_caught() = Mutant::Core(Bug::HeldRowsRead), 8, SUM;
+            fn rows_read_while_they_are_held_are_caught() = Mutant::Core(Bug::HeldRowsRead), 11, SUM;
             fn a_group_that_goes_on_with_rows_that_have_left_is_caught() =
                 Mutant::Core(Bug::MovedRowsTaken), 3, SUM;
             fn a_move_without_the_last_changes_is_caught() =
@@ -276,9 +276,9 @@ macro_rules! recorded {
             fn a_commit_that_is_not_checked_again_is_caught() =
                 Mutant::Core(Bug::CommitNotRechecked), 1, "without a fault, READ COMMITTED commits";
             fn a_function_that_misses_an_earlier_holder_is_caught() =
-                Mutant::Core(Bug::EarlierHolderMissed), 8,
+                Mutant::Core(Bug::EarlierHolderMissed), 2,
                 "a closed round has the postings that were counted";
-            fn shared_locks_without_marks_are_caught() = Mutant::Core(Bug::SharedLocksUnmarked), 0,
+            fn shared_locks_without_marks_are_caught() = Mutant::Core(Bug::SharedLocksUnmarked), 8,
                 "a closed round has the postings that were counted";
             fn an_outbox_that_decides_is_caught() = Mutant::Core(Bug::FirstGroupDecides), 0,
                 "what SQL acknowledges is there once";
@@ -296,9 +296,10 @@ macro_rules! recorded {
             fn a_pinned_session_that_moves_is_caught() = Mutant::Core(Bug::PinnedSessionMoves), 0,
                 "a session keeps its state";
             fn the_rest_of_a_lost_block_in_autocommit_is_caught() =
-                Mutant::Core(Bug::FailedBlockAutocommits), 17, INDEX;
+                Mutant::Core(Bug::FailedBlockAutocommits), 17,
+                "what SQL acknowledges is there once";
             fn a_commit_without_a_stamp_is_caught() =
-                Mutant::Core(Bug::CommitUnstamped), 0, ORDERED;
+                Mutant::Core(Bug::CommitUnstamped), 1, ORDERED;
             fn a_stamp_from_before_the_commit_is_caught() =
                 Mutant::Core(Bug::StampBeforeCommit), 0, ORDERED;
             fn a_commit_that_passes_the_next_stamp_is_caught() =
@@ -324,7 +325,7 @@ macro_rules! recorded {
             fn a_change_of_an_uncopied_row_is_caught() =
                 Mutant::Core(Bug::UncopiedRowsSend), 0, CHAIN;
             fn a_mark_that_commits_before_its_records_is_caught() =
-                Mutant::Core(Bug::FeedMarkCommitsApart), 0, CHAIN;
+                Mutant::Core(Bug::FeedMarkCommitsApart), 3, CHAIN;
             fn a_delivery_that_counts_twice_is_caught() =
                 Mutant::Core(Bug::DeliveryRepeated), 2, "a request is applied once";
             fn a_feed_that_skips_effects_is_caught() =
