@@ -244,7 +244,8 @@ macro_rules! recorded {
             fn terms_that_a_restored_cluster_has_again_are_caught() =
                 Mutant::Core(Bug::RestoredTermsRepeated), 0,
                 "clients follow the leaders of a restored cluster";
-            fn rows_read_while_they_are_held_are_caught() = Mutant::Core(Bug::HeldRowsRead), 11, SUM;
+            fn rows_read_while_they_are_held_are_caught() =
+                Mutant::Core(Bug::HeldRowsRead), 11, SUM;
             fn a_group_that_goes_on_with_rows_that_have_left_is_caught() =
                 Mutant::Core(Bug::MovedRowsTaken), 3, SUM;
             fn a_move_without_the_last_changes_is_caught() =

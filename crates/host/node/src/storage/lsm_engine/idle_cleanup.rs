@@ -20,7 +20,7 @@ pub(super) const IDLE_TIME: Duration = Duration::from_secs(120);
 /// Fewer deletions start no merge, since an idle node deletes some records of its own.
 pub(super) const DELETIONS_MIN: u64 = 500;
 
-/// An idle engine with fewer reads in that time empties its caches. A node reads a little by itself.
+/// An idle engine with fewer reads in that time empties its caches. Background tasks make a few.
 pub(super) const RESTING_READS_MAX: u64 = 20_000;
 /// An idle engine flushes a larger memtable.
 const RESTING_MEMTABLE_BYTES_MAX: u64 = 4 << 20;

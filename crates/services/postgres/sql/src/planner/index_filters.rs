@@ -27,8 +27,8 @@ impl Planner<'_> {
         candidates: &[Candidate],
     ) -> Result<Choice> {
         let is_secondary = |access: &Access| {
-            matches!(access, Access::Index { index, .. } if !scan.table.stored_index(*index).primary)
-                && !access.is_merged()
+            let Access::Index { index, .. } = access else { return false };
+            !scan.table.stored_index(*index).primary && !access.is_merged()
         };
         let (fetched, is_seeded) = (chosen.reading.entries, self.random.is_some());
         let is_worthwhile = fetched >= FETCHED_ROWS_MIN && choice.wanted.is_none();
