@@ -332,7 +332,7 @@ macro_rules! recorded {
             fn a_feed_that_skips_effects_is_caught() =
                 Mutant::Core(Bug::FeedSkipsRows), 0, "effects take place once";
             fn a_group_read_before_it_is_ready_is_caught() =
-                Mutant::Core(Bug::GroupsReadBehind), 10, INDEX;
+                Mutant::Core(Bug::GroupsReadBehind), 0, SERIALIZABLE;
             fn a_view_at_the_clock_of_one_group_is_caught() =
                 Mutant::Core(Bug::FirstClockRead), 0, "a snapshot holds what was committed";
             fn a_stale_reader_that_is_used_again_is_caught() =
