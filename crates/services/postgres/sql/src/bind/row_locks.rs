@@ -53,12 +53,7 @@ impl Binder<'_> {
         let (Some(lock), Some(what)) = (locks.first(), self.merges_rows(select)) else {
             return Ok(());
         };
-        let lock = match lock.strength {
-            LockStrength::KeyShare => "FOR KEY SHARE",
-            LockStrength::Share => "FOR SHARE",
-            LockStrength::NoKeyUpdate => "FOR NO KEY UPDATE",
-            LockStrength::Update => "FOR UPDATE",
-        };
+        let lock = mode_of(lock).clause();
         refuse(state::FEATURE_NOT_SUPPORTED, format!("{lock} is not allowed with {what}"))
     }
 
@@ -106,17 +101,20 @@ impl Binder<'_> {
         });
         Ok(keys.map(|(position, _)| position).collect())
     }
+
+    /// Whether all of these keys are those of temporary tables.
+    pub(super) fn are_temporary(&self, keys: &[usize]) -> bool {
+        let table = |key: usize| {
+            self.context.known_catalog.relation(self.scopes.last()?.columns[key].origin.0)
+        };
+        keys.iter().all(|key| table(*key).is_some_and(|table| table.is_temporary()))
+    }
 }
 
 /// How the rows are locked, if they are. Of several clauses, the strongest mode holds for all, and
 /// so does NOWAIT, or else SKIP LOCKED. PostgreSQL merges the clauses of one table in this way.
 pub(super) fn row_lock(locks: &[LockClause]) -> Option<(RowLock, Waiting)> {
-    let modes = locks.iter().map(|lock| match lock.strength {
-        LockStrength::KeyShare => RowLock::KeyShare,
-        LockStrength::Share => RowLock::Share,
-        LockStrength::NoKeyUpdate => RowLock::NoKeyUpdate,
-        LockStrength::Update => RowLock::Update,
-    });
+    let modes = locks.iter().map(mode_of);
     let has = |wait| locks.iter().any(|lock| lock.wait == wait);
     let wait = match (has(LockWait::NoWait), has(LockWait::SkipLocked)) {
         (true, _) => Waiting::Refuse,
@@ -124,6 +122,15 @@ pub(super) fn row_lock(locks: &[LockClause]) -> Option<(RowLock, Waiting)> {
         (false, false) => Waiting::Wait,
     };
     Some((modes.max()?, wait))
+}
+
+fn mode_of(lock: &LockClause) -> RowLock {
+    match lock.strength {
+        LockStrength::KeyShare => RowLock::KeyShare,
+        LockStrength::Share => RowLock::Share,
+        LockStrength::NoKeyUpdate => RowLock::NoKeyUpdate,
+        LockStrength::Update => RowLock::Update,
+    }
 }
 
 /// The tables behind OF.

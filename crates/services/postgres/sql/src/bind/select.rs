@@ -553,7 +553,8 @@ impl Binder<'_> {
         }
         if let Some((mode, wait)) = lock {
             self.has_effects = true;
-            node = Node::Lock { input: Arc::new(node), keys: locked, mode, wait };
+            let is_temporary = self.are_temporary(&keys);
+            node = Node::Lock { input: Arc::new(node), keys: locked, mode, wait, is_temporary };
         }
         if width > visible {
             let values = (0..visible).map(Expr::Column).collect();

@@ -48,7 +48,12 @@ struct Lock {
 }
 
 pub(super) fn open(node: &Node, demand: Demand, context: &mut Context) -> Result<Box<dyn Cursor>> {
-    let Node::Lock { input, keys, mode, wait } = node else { unreachable!("it is a lock") };
+    let Node::Lock { input, keys, mode, wait, is_temporary } = node else {
+        unreachable!("it is a lock")
+    };
+    if context.transaction.read_only && !is_temporary {
+        context.refuse_if_read_only(&format!("SELECT {}", mode.clause()))?;
+    }
     context.locker().resume_row_sets()?;
     context.depend_on_resolved(None)?;
     let wanted = demand.most().unwrap_or(usize::MAX);

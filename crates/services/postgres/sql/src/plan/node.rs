@@ -108,6 +108,8 @@ pub(crate) enum Node {
         keys: Vec<usize>,
         mode: RowLock,
         wait: Waiting,
+        /// All of the tables are temporary, so a read-only transaction may lock their rows.
+        is_temporary: bool,
     },
     /// Counts the rows of `input` for EXPLAIN, under this number.
     Measured {
@@ -196,6 +198,17 @@ pub(crate) enum RowLock {
     Share,
     NoKeyUpdate,
     Update,
+}
+
+impl RowLock {
+    pub(crate) fn clause(self) -> &'static str {
+        match self {
+            RowLock::KeyShare => "FOR KEY SHARE",
+            RowLock::Share => "FOR SHARE",
+            RowLock::NoKeyUpdate => "FOR NO KEY UPDATE",
+            RowLock::Update => "FOR UPDATE",
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
