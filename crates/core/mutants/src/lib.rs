@@ -395,6 +395,10 @@ pub enum Bug {
     UnpublishedRowsRead,
     /// A move misses the rows of a storage that was published behind its copy.
     PublicationMissed,
+    /// A scan of an old snapshot skips the deletions that were set aside.
+    AsideSkipped,
+    /// An operator that spills loses the last block of its last partition.
+    PartitionCutShort,
     /// A merge of spilled writes forgets which were rolled back.
     DeadWritesMerged,
     /// A concurrent index build does not rely on the rows that it reads.

@@ -177,9 +177,9 @@ fn mark_of(command: &sql_rows::Command) -> Mark {
         sql_rows::Command::Commit(_) => Mark::CommittedRows,
         sql_rows::Command::Stage(sql_rows::StageCommand::Ingest(_)) => Mark::CommittedIngestion,
         sql_rows::Command::Part { .. } | sql_rows::Command::Stage(_) => Mark::CommittedPart,
-        sql_rows::Command::MoveHorizon(_) | sql_rows::Command::Hold { .. } => {
-            Mark::CommittedHorizon
-        }
+        sql_rows::Command::MoveHorizon(_)
+        | sql_rows::Command::SetAside(_)
+        | sql_rows::Command::Hold { .. } => Mark::CommittedHorizon,
         sql_rows::Command::Prepare { .. } => Mark::CommittedPreparation,
         sql_rows::Command::Decide { .. } => Mark::CommittedDecision,
         sql_rows::Command::Resolve { .. } | sql_rows::Command::Repair(_) => {

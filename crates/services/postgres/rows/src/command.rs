@@ -4,8 +4,8 @@
 use crate::commit::{Commit, Holder, Parts, Read, Staged, Timestamp, Write};
 use crate::fence::RepairCommand;
 use crate::limits::{
-    INGESTION_LEVEL, LEVEL_4_STORAGE, LOCK_MARKS_LEVEL, PIECES_LEVEL, REPAIR_LEVEL, STAGES_LEVEL,
-    STAMPS_LEVEL,
+    ASIDE_LEVEL, INGESTION_LEVEL, LEVEL_4_STORAGE, LOCK_MARKS_LEVEL, PIECES_LEVEL, REPAIR_LEVEL,
+    STAGES_LEVEL, STAMPS_LEVEL,
 };
 use crate::lock_mark::is_lock_mark;
 use crate::piece::is_piece;
@@ -72,6 +72,8 @@ pub enum Command {
     Stamped(Timestamp, Box<Command>),
     /// Gives the counter of stamps a new block, which reaches above this timestamp.
     ReserveStamps(Timestamp),
+    /// Lets members move the deletions up to this out of the way of scans. Proposed by the leader.
+    SetAside(Timestamp),
 }
 
 const COMMIT: u8 = 80;
@@ -86,6 +88,7 @@ const HOLD: u8 = 105;
 const HOLD_FOR_DELETION: u8 = 106;
 const STAMPED: u8 = 107;
 const RESERVE_STAMPS: u8 = 108;
+const SET_ASIDE: u8 = 111;
 
 /// The answer to a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -359,6 +362,7 @@ impl Command {
                 Command::decode(std::mem::take(input))?.stamped(Some(stamp))
             }
             RESERVE_STAMPS => Command::ReserveStamps(Timestamp(get_u64(input)?)),
+            SET_ASIDE => Command::SetAside(Timestamp(get_u64(input)?)),
             RepairCommand::CODE => Command::Repair(RepairCommand::decode(input)?),
             code if StageCommand::has_code(code) => {
                 Command::Stage(StageCommand::decode(code, input)?)
@@ -381,6 +385,7 @@ impl Proposable for Command {
             self.unstamped(),
             Command::Advance(_)
                 | Command::ReserveStamps(_)
+                | Command::SetAside(_)
                 | Command::Hold { .. }
                 | Command::Decide { at: None, .. }
                 | Command::Resolve { .. }
@@ -447,6 +452,10 @@ impl Proposable for Command {
                 out.put_u8(RESERVE_STAMPS);
                 out.put_u64(above.0);
             }
+            Command::SetAside(until) => {
+                out.put_u8(SET_ASIDE);
+                out.put_u64(until.0);
+            }
         }
     }
 
@@ -476,9 +485,10 @@ impl Proposable for Command {
             // What is prepared can always be resolved.
             _ => false,
         };
-        let is_leaders = matches!(self, Command::MoveHorizon(_));
+        let is_leaders = matches!(self, Command::MoveHorizon(_) | Command::SetAside(_));
         let feature_level = match self {
             Command::Stamped(..) | Command::ReserveStamps(_) => STAMPS_LEVEL,
+            Command::SetAside(_) => ASIDE_LEVEL,
             Command::Shard(command) => command.feature_level(),
             Command::Stage(StageCommand::Ingest(_)) => INGESTION_LEVEL,
             Command::Stage(_)

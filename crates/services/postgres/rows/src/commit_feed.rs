@@ -6,7 +6,7 @@
 
 use crate::commit::Timestamp;
 use crate::garbage::collection::read_changes;
-use crate::key_layout;
+use crate::key_layout::{self, NOW};
 use crate::limits::STORAGE_BYTES;
 use crate::reader::{Direction, Reader};
 use crate::span::Span;
@@ -167,7 +167,7 @@ impl Reader {
         let mut part = FirstRows::new(limit_bytes);
         for (first, last) in &ahead.runs {
             let span = Span { start: first.max(after).key.clone(), end: Span::key(last).end };
-            for pair in self.newest_versions(&span, Direction::Ascending) {
+            for pair in self.newest_in(NOW, &span, Direction::Ascending) {
                 let (key, version) = pair?;
                 let position = FeedPosition { at: version.at, key };
                 let is_of_run = position.at == first.at && position > *after;
@@ -193,7 +193,7 @@ impl Reader {
         let mut found = Lookahead { from: after.clone(), runs: BTreeSet::new() };
         let mut run: Option<(FeedPosition, Bytes)> = None;
         let all = Span::prefix(&storage.to_be_bytes());
-        for pair in self.newest_versions(&all, Direction::Ascending) {
+        for pair in self.newest_in(NOW, &all, Direction::Ascending) {
             let (key, version) = pair?;
             let position = FeedPosition { at: version.at, key };
             let Some(value) = version.value else { continue };

@@ -167,6 +167,7 @@ enum Border {
 pub(crate) fn has_conflict(
     batch: &Batch,
     recent: &RecentChanges,
+    aside_until: Timestamp,
     reads: &[Read],
 ) -> Result<bool, Stop> {
     let is_checked = |read: &&Read| read.span.is_key() || !planted(Bug::SpansUnchecked);
@@ -186,13 +187,17 @@ pub(crate) fn has_conflict(
     if recent.has_changed(&ReadPieces::of(&known)) {
         return Ok(true);
     }
-    has_changed_since(batch, &ReadPieces::of(&older))
+    has_changed_since(batch, aside_until, &ReadPieces::of(&older))
 }
 
 /// Asks the engine about reads that are older than the changes in memory. Each row's newest version
 /// tells when it has changed, and deleted ones stay until the horizon. Only if the reads cover very
 /// many rows, it is quicker to go through all changes since then.
-fn has_changed_since(batch: &Batch, reads: &ReadPieces) -> Result<bool, Stop> {
+fn has_changed_since(
+    batch: &Batch,
+    aside_until: Timestamp,
+    reads: &ReadPieces,
+) -> Result<bool, Stop> {
     if batch.feature_level < MOVES_LEVEL {
         // Rows may have moved over a list of changes, and older members look at nothing else.
         return Ok(is_among_changes(&batch.overlay, batch.layout, reads)?);
@@ -203,9 +208,13 @@ fn has_changed_since(batch: &Batch, reads: &ReadPieces) -> Result<bool, Stop> {
         if span.is_empty() {
             continue;
         }
-        let newest = key_layout::in_space(batch.layout, key_layout::NOW, &span);
-        let (from, to) = as_slices(&newest);
-        for pair in batch.overlay.scan(from, to) {
+        let pairs = |space| {
+            let bounds = key_layout::in_space(batch.layout, space, &span);
+            let (from, to) = as_slices(&bounds);
+            batch.overlay.scan(from, to)
+        };
+        let aside = (*since < aside_until).then(|| pairs(key_layout::ASIDE));
+        for pair in pairs(key_layout::NOW).chain(aside.into_iter().flatten()) {
             let (key, record) = pair?;
             read_bytes += key.len() + record.len();
             // Only the transaction that ingests a row can have read its storage before.

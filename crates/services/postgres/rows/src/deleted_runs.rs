@@ -1,20 +1,16 @@
 //! Deleted Runs: spans that hold only deleted rows, which scans hop over.
 //!
-//! A deleted row keeps its record until the horizon has passed it, so a queue that is read from its
-//! head would cost more with every job. A scan that passes many such records notes their span as a
-//! *run*. A later scan reads the lists of changes since then, cuts the written rows out of the run,
-//! and hops over the rest. It drops the run if those lists cost more than its rows.
+//! A deleted row keeps its record until it is set aside, so a queue that is read from its head
+//! would cost more with every job until then. A scan that passes many such records notes their span
+//! as a *run*. A later scan reads the lists of changes since then, cuts the written rows out of the
+//! run, and hops over the rest. It drops the run if those lists cost more than its rows.
 //!
-//! Deleted rows that lie scattered between live ones form no long runs. For such a *sparse span*, a
-//! scan notes the keys of the live rows, and later scans look up only those (`sparse_scan`).
-//!
-//! Both are hints in one member's memory: a forgotten one costs time, and changes no result.
+//! Runs are hints in one member's memory: a forgotten one costs time, and changes no result.
 //! Invariant: a run holds no row at any timestamp from its `since` to its `until`. Not here: the
 //! engine's own tombstones, which follow when the records are removed (`store::Gaps`).
 
 mod hints;
 mod hopping_scan;
-mod sparse_scan;
 mod written_rows;
 
 use crate::commit::Timestamp;
@@ -23,8 +19,8 @@ use crate::packed_rows::PackedRows;
 use crate::reader::{Direction, ReadError, Reader};
 use crate::span::Span;
 use bytes::Bytes;
-use hints::{Hint, Hints};
-use sparse_scan::{SparseScan, SparseSpan};
+use hints::Hints;
+use hopping_scan::HoppingScan;
 use std::sync::Arc;
 
 /// Memory of a run or mark besides its keys, about.
@@ -33,8 +29,7 @@ const ENTRY_BYTES: usize = 64;
 /// What the scans of one member have learnt, for all groups.
 #[derive(Default)]
 pub struct DeletedRuns {
-    runs: Hints<Run>,
-    sparse: Hints<SparseSpan>,
+    runs: Hints,
 }
 
 #[derive(Clone)]
@@ -66,7 +61,8 @@ impl DeletedRuns {
         limit: usize,
         at: Timestamp,
     ) -> Result<PackedRows, ReadError> {
-        let scan = |span: &Span| SparseScan::new(self, reader, direction, limit, at).rows(span);
+        let scan =
+            |span: &Span| HoppingScan::new(&self.runs, reader, span, direction, limit, at).rows();
         let key_at =
             |rows: &PackedRows, position| Some(Bytes::copy_from_slice(rows.get(position)?.0));
         reader.checked_scan(span, direction, limit, at, scan, key_at)
@@ -112,21 +108,8 @@ impl Run {
     fn rows(&self) -> usize {
         self.marks.iter().map(|mark| mark.rows).sum()
     }
-}
 
-impl Hint for Run {
-    fn span(&self) -> &Span {
-        &self.span
-    }
-
-    fn since(&self) -> Timestamp {
-        self.since
-    }
-
-    fn until(&self) -> Timestamp {
-        self.until
-    }
-
+    /// Its memory, about.
     fn bytes(&self) -> usize {
         let keys =
             self.marks.iter().map(|mark| &mark.key).chain([&self.span.start, &self.span.end]);

@@ -7,7 +7,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use std::ops::Bound;
 use store::{Bounds, Layout, PREFIX_LENGTH};
 
-/// Row key → its newest version. A deleted row stays until the horizon has passed it.
+/// Row key → its newest version. A deleted row stays until it is set aside or collected.
 pub(crate) const NOW: u8 = 2;
 /// Row key (escaped), inverted timestamp → a version that was replaced.
 pub(crate) const PAST: u8 = 3;
@@ -35,6 +35,11 @@ pub(crate) const STAGED: u8 = 14;
 pub(crate) const HOLDS: u8 = 15;
 /// As [`NOW`], for pieces.
 pub(crate) const PIECES: u8 = 16;
+/// As [`NOW`], for deletions that were set aside (`garbage::aside`).
+pub(crate) const ASIDE: u8 = 17;
+
+/// The spaces that hold versions of rows, ascending.
+const VERSION_SPACES: [u8; 4] = [NOW, PAST, PIECES, ASIDE];
 
 /// Length of a transaction's number in a key.
 pub(crate) const TRANSACTION_BYTES: usize = 16;
@@ -49,6 +54,11 @@ pub(crate) fn space_of(key: &[u8]) -> u8 {
 /// Where that version lies. Not for the bounds of a span, which may end as a piece's key does.
 pub(crate) fn now(layout: Layout, key: &[u8]) -> Bytes {
     layout.key(space_of(key), key)
+}
+
+/// Where that version lies if it is a deletion that was set aside.
+pub(crate) fn aside(layout: Layout, key: &[u8]) -> Bytes {
+    layout.key(ASIDE, key)
 }
 
 /// Versions of a row are neighbours, the newest first. Zero bytes are escaped, so that a key that
@@ -80,9 +90,9 @@ fn put_beginning(out: &mut BytesMut, key: &[u8]) {
     }
 }
 
-/// All versions of a storage's rows: the newest, the replaced ones, and the newest of their pieces.
-pub(crate) fn of_storage(layout: Layout, storage: &[u8; STORAGE_BYTES]) -> [Bounds; 3] {
-    [NOW, PAST, PIECES].map(|space| {
+/// All versions of a storage's rows, in each of [`VERSION_SPACES`].
+pub(crate) fn of_storage(layout: Layout, storage: &[u8; STORAGE_BYTES]) -> [Bounds; 4] {
+    VERSION_SPACES.map(|space| {
         let mut first = layout.prefix(space, 2 * STORAGE_BYTES);
         match space {
             PAST => put_beginning(&mut first, storage),
@@ -108,11 +118,11 @@ pub(crate) fn row_of_past(key: &[u8]) -> Bytes {
 }
 
 /// The same for the rows of a span.
-pub(crate) fn of_span(layout: Layout, span: &Span) -> [Bounds; 3] {
-    [NOW, PAST, PIECES].map(|space| in_space(layout, space, span))
+pub(crate) fn of_span(layout: Layout, span: &Span) -> [Bounds; 4] {
+    VERSION_SPACES.map(|space| in_space(layout, space, span))
 }
 
-/// One of these three.
+/// One of these four.
 pub(crate) fn in_space(layout: Layout, space: u8, span: &Span) -> Bounds {
     let bound = |key: &[u8]| match space {
         PAST => {

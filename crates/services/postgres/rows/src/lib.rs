@@ -40,6 +40,7 @@ mod packed_rows;
 mod piece;
 mod reader;
 mod refounding;
+mod replaced_versions;
 mod reservations;
 mod row_counts;
 mod row_machine;

@@ -72,6 +72,8 @@ pub const HOMES_LEVEL: u32 = 8;
 pub const STAMPS_LEVEL: u32 = 8;
 /// The feature level from which the rows of new storages are ingested.
 pub const INGESTION_LEVEL: u32 = 8;
+/// The feature level from which deletions are set aside.
+pub const ASIDE_LEVEL: u32 = 8;
 /// Timestamps from one stamp to the next. A group can log so many entries under one stamp.
 pub const STAMP_STEP: usize = 1 << 16;
 /// Stamps that the counter gives out for each entry that it logs.
@@ -100,13 +102,11 @@ pub const RUN_ROWS_MIN: usize = 64;
 pub const RUN_MERGE_AGE: u64 = 256;
 /// Keys of its rows that a run keeps, about.
 pub const RUN_MARKS: usize = 32;
-/// Memory of one group's runs at which a member forgets them. The same holds for sparse spans.
+/// Memory of one group's runs at which a member forgets them.
 pub const RUN_BYTES: usize = 4 << 20;
-/// Deleted rows for each live one from which a span is sparse. A lookup is cheaper then.
-pub const SPARSE_RATIO: usize = 8;
-/// A scan that finds fewer rows notes no sparse span: runs make it cheap enough.
-pub const SPARSE_ROWS_MIN: usize = 16;
-/// Most rows that a new sparse span lists.
-pub const SPARSE_ROWS_MAX: usize = 256;
-/// Written rows after which a sparse span is forgotten. Its list would fill with deleted ones.
-pub const SPARSE_WRITES_MAX: usize = 128;
+/// Deleted rows from which a group sets deletions aside. Fewer cost scans little.
+pub const ASIDE_ROWS_MIN: usize = 1_000;
+/// The age at which deletions are set aside. Only older snapshots have to read them afterwards.
+pub const ASIDE_DELAY: Duration = Duration::from_secs(5);
+/// Replaced versions that a scan passes on its way to the next changed row. Then it seeks instead.
+pub const PASSED_VERSIONS_MAX: usize = 8;

@@ -35,6 +35,8 @@ pub(crate) struct MainRecord {
     pub(crate) repair: RepairState,
     /// Stored only if one of them is set.
     pub(crate) stamps: Stamps,
+    /// Only deletions at or before this may have been set aside. Stored only if it is not zero.
+    pub(crate) aside_until: Timestamp,
 }
 
 impl MainRecord {
@@ -63,6 +65,7 @@ impl MainRecord {
             } else {
                 Stamps { known: Timestamp(get_u64(input)?), reserved: Timestamp(get_u64(input)?) }
             },
+            aside_until: Timestamp(if input.is_empty() { 0 } else { get_u64(input)? }),
         };
         if record.is_empty() { Ok(main) } else { Err(DecodeError("a main record is too long")) }
     }
@@ -79,7 +82,8 @@ impl MainRecord {
         put_count(&mut out, self.groups.len());
         self.groups.iter().for_each(|group| out.put_u32(group.0));
         put_timestamps(&mut out, &self.forgotten);
-        let has_stamps = self.stamps != Stamps::default();
+        let has_aside = self.aside_until > Timestamp(0);
+        let has_stamps = self.stamps != Stamps::default() || has_aside;
         if !self.stages.is_empty() || !self.repair.is_empty() || has_stamps {
             put_list(&mut out, &self.stages, |out, transaction| out.put_u128(*transaction));
         }
@@ -89,6 +93,9 @@ impl MainRecord {
         if has_stamps {
             out.put_u64(self.stamps.known.0);
             out.put_u64(self.stamps.reserved.0);
+        }
+        if has_aside {
+            out.put_u64(self.aside_until.0);
         }
         out.freeze()
     }

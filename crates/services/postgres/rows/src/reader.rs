@@ -2,7 +2,8 @@
 
 use crate::commit::{Holder, Timestamp};
 use crate::fence::Fence;
-use crate::key_layout::{self, DECISIONS, HELD_ROWS, NOW, PIECES};
+use crate::garbage::aside::can_be_aside;
+use crate::key_layout::{self, ASIDE, DECISIONS, HELD_ROWS, NOW, PIECES};
 use crate::limits::{KEY_BYTES_MAX, SHARED_STORAGES};
 use crate::lock_mark::is_lock_mark;
 use crate::main_record::MainRecord;
@@ -315,7 +316,8 @@ impl Reader {
         {
             return Ok(prepared);
         }
-        Ok(self.newest_at(key, Timestamp(u64::MAX))?.map_or(Timestamp(0), |version| version.at))
+        let newest = self.over_stages(key, self.newest(key)?, Timestamp(u64::MAX))?;
+        Ok(newest.map_or(Timestamp(0), |version| version.at))
     }
 
     /// A transaction that will write to this span, and can commit at `at` or before.
@@ -397,7 +399,8 @@ impl Reader {
         limit: usize,
         at: Timestamp,
     ) -> Result<Vec<Row>, ReadError> {
-        let scan = |span: &Span| self.first_rows(self.newest_versions(span, direction), limit, at);
+        let scan =
+            |span: &Span| self.first_rows(self.newest_versions(span, direction, at), limit, at);
         let key_at = |rows: &Vec<Row>, position: usize| Some(rows.get(position)?.0.clone());
         self.checked_scan(span, direction, limit, at, scan, key_at)
     }
@@ -426,7 +429,7 @@ impl Reader {
 
     fn first_rows(
         &self,
-        versions: impl Iterator<Item = Result<(Bytes, Version), StoreFailure>>,
+        versions: Versions<'_>,
         limit: usize,
         at: Timestamp,
     ) -> Result<Vec<Row>, StoreFailure> {
@@ -465,22 +468,29 @@ impl Reader {
         Ok(rows)
     }
 
-    /// The key and the newest version of each row in a span, also of deleted ones.
+    /// The key and the newest version of each row in a span, with the deletions that matter to a
+    /// reader at `at`.
     pub(crate) fn newest_versions(
         &self,
         span: &Span,
         direction: Direction,
-    ) -> impl Iterator<Item = Result<(Bytes, Version), StoreFailure>> + use<'_> {
-        self.newest_in(NOW, span, direction)
+        at: Timestamp,
+    ) -> Versions<'_> {
+        let versions = |space| Box::new(self.newest_in(space, span, direction));
+        match self.needs_aside(at) && !planted(Bug::AsideSkipped) {
+            true => latest(versions(NOW), versions(ASIDE), direction),
+            false => versions(NOW),
+        }
     }
 
-    /// The same for the rows and their pieces, ascending.
+    /// The same for the rows and their pieces, ascending, and for any reader.
     pub(crate) fn newest_with_pieces(&self, span: &Span) -> Versions<'_> {
-        let versions = |space| Box::new(self.newest_in(space, span, Direction::Ascending));
-        latest(versions(NOW), versions(PIECES), Direction::Ascending)
+        let direction = Direction::Ascending;
+        let pieces = Box::new(self.newest_in(PIECES, span, direction));
+        latest(self.newest_versions(span, direction, self.horizon()), pieces, direction)
     }
 
-    /// The same for either of them.
+    /// The versions in one of these spaces.
     pub(crate) fn newest_in(
         &self,
         space: u8,
@@ -503,14 +513,25 @@ impl Reader {
         })
     }
 
-    /// Lends what [`Reader::newest_versions`] returns, as long as `wants_more` says so.
+    /// Lends what [`Reader::newest_versions`] returns, as long as `wants_more` says so. The span
+    /// has no staged writes.
     pub(crate) fn visit_newest(
         &self,
         span: &Span,
         direction: Direction,
+        at: Timestamp,
         mut wants_more: impl FnMut(&[u8], Version<&[u8]>) -> Result<bool, StoreFailure>,
     ) -> Result<(), StoreFailure> {
         if span.is_empty() {
+            return Ok(());
+        }
+        if at < self.main.aside_until {
+            for pair in self.newest_versions(span, direction, at) {
+                let (key, version) = pair?;
+                if !wants_more(&key, version.as_borrowed())? {
+                    break;
+                }
+            }
             return Ok(());
         }
         let [start, end] = [&span.start, &span.end].map(|key| self.view.layout().key(NOW, key));
@@ -549,11 +570,25 @@ impl Reader {
         if at < self.main.horizon { Err(ReadError::TooOld) } else { Ok(()) }
     }
 
+    /// A row's newest version, unless it is a deletion that the horizon has passed.
     pub(crate) fn newest(&self, key: &[u8]) -> Result<Option<Version>, StoreFailure> {
+        self.newest_for(key, self.horizon())
+    }
+
+    /// A row's newest version, unless it is a deletion that does not matter to a reader at `at`.
+    pub(crate) fn newest_for(
+        &self,
+        key: &[u8],
+        at: Timestamp,
+    ) -> Result<Option<Version>, StoreFailure> {
         if key.len() > KEY_BYTES_MAX {
             return Ok(None);
         }
-        let record = self.view.snapshot().get(&key_layout::now(self.view.layout(), key))?;
+        let (state, layout) = (self.view.snapshot(), self.view.layout());
+        let mut record = state.get(&key_layout::now(layout, key))?;
+        if record.is_none() && self.needs_aside(at) && can_be_aside(key) {
+            record = state.get(&key_layout::aside(layout, key))?;
+        }
         Version::found(key, record).map_err(|_| self.view.corrupt("a row"))
     }
 

@@ -8,7 +8,7 @@
 use crate::commit::{Holder, Timestamp};
 use crate::conflict_check::RecentChanges;
 use crate::garbage::collection::{self, Change};
-use crate::key_layout::{self, DECISIONS, NOW, PIECES};
+use crate::key_layout::{self, ASIDE, DECISIONS, NOW, PIECES};
 use crate::reader::{Committed, Reader};
 use crate::row_counts::storage_of;
 use crate::row_machine::RowMachine;
@@ -289,6 +289,7 @@ impl RowMachine {
         // Later departures have later timestamps.
         self.main.clock = until.max(self.shards.last_departure());
         self.main.shared = self.main.shared.min(until);
+        self.main.aside_until = self.main.aside_until.min(until);
         // The first group may have been saved before the counter came so far.
         self.main.stamps.known = Timestamp(0);
         let common = self.main.decided.values_mut().chain(self.main.forgotten.values_mut());
@@ -306,7 +307,7 @@ impl RowMachine {
     ) -> Result<(), StoreFailure> {
         let corrupt = |_| StoreFailure::CorruptState { group: batch.layout.group, record: "a row" };
         let mut keys = Vec::new();
-        for space in [NOW, PIECES] {
+        for space in [NOW, PIECES, ASIDE] {
             let bounds = key_layout::in_space(batch.layout, space, storage);
             let (from, to) = as_slices(&bounds);
             for pair in batch.overlay.scan(from, to) {
@@ -327,11 +328,13 @@ impl RowMachine {
         at: Timestamp,
         change: &Change,
     ) -> Result<(), StoreFailure> {
-        let corrupt = |_| StoreFailure::CorruptState { group: batch.layout.group, record: "a row" };
+        let group = batch.layout.group;
+        let corrupt = |_| StoreFailure::CorruptState { group, record: "a row" };
         let now = key_layout::now(batch.layout, &change.key);
-        let newest = Version::found(&now, batch.overlay.get(&now)?).map_err(corrupt)?;
+        let newest = self.newest_version(batch, &change.key, &now)?;
         // The rows of an old copy may be gone.
         let Some(newest) = newest.filter(|newest| newest.at == at) else { return Ok(()) };
+        self.clear_aside(batch, &change.key, &newest);
         let past = key_layout::past(batch.layout, &change.key, change.replaced);
         let before = match change.replaced {
             Timestamp(0) => None,

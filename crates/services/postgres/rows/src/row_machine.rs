@@ -7,13 +7,14 @@ use crate::command::{Command, Outcome, get_writes, put_writes};
 use crate::commit::{Commit, Parts, Read, Timestamp, Write, is_shared};
 use crate::conflict_check::{RecentChanges, has_conflict};
 use crate::fence::{FENCED, RepairCommand};
+use crate::garbage::aside::{SettingAside, can_be_aside};
 use crate::garbage::collection::{Change, Collection, encode_changes};
 use crate::garbage::holds::Holds;
-use crate::garbage::horizon_clock::HorizonClock;
+use crate::garbage::horizon_clock::{HorizonClock, Progress};
 use crate::key_layout;
 use crate::limits::{
-    CHANGES_PER_PART, KEY_BYTES_MAX, MOVES_LEVEL, REFUSED_PARTS_LEVEL, REPAIR_LEVEL, RETENTION,
-    STORAGE_BYTES,
+    ASIDE_LEVEL, CHANGES_PER_PART, KEY_BYTES_MAX, MOVES_LEVEL, REFUSED_PARTS_LEVEL, REPAIR_LEVEL,
+    RETENTION, STORAGE_BYTES,
 };
 use crate::lock_mark::is_lock_mark;
 use crate::main_record::MainRecord;
@@ -92,6 +93,8 @@ impl MachineKind for RowKind {
             holds: Holds::open(view)?,
             told: None,
             collection: Collection::new(),
+            deleted_rows: 0,
+            setting_aside: SettingAside::default(),
         }))
     }
 
@@ -155,6 +158,9 @@ pub(crate) struct RowMachine {
     /// The clock that the leader's side was told last.
     told: Option<Timestamp>,
     pub(crate) collection: Collection,
+    /// Deletions that can be set aside, and that the leader's side was not told of.
+    deleted_rows: usize,
+    setting_aside: SettingAside,
 }
 
 /// Gathers the changes of one timestamp.
@@ -177,6 +183,10 @@ impl RowMachine {
             }
             Command::MoveHorizon(horizon) => {
                 self.move_horizon(batch, horizon.min(self.main.clock));
+                Outcome::Done
+            }
+            Command::SetAside(until) => {
+                self.set_aside(batch, until);
                 Outcome::Done
             }
             Command::Prepare { transaction, decided_in, participants, commit } => {
@@ -276,7 +286,7 @@ impl RowMachine {
             return Ok(Err(Outcome::Elsewhere));
         }
         let has_stages = !self.stages.is_empty();
-        if has_conflict(batch, &self.recent, &reads)?
+        if has_conflict(batch, &self.recent, self.main.aside_until, &reads)?
             || (has_stages && is_among_layers(Blocks::of_batch(batch), &self.stages, &reads)?)
         {
             return Ok(Err(Outcome::Changed));
@@ -346,7 +356,7 @@ impl RowMachine {
                 continue;
             }
             let now = key_layout::now(batch.layout, &write.key);
-            let before = Version::found(&now, batch.overlay.get(&now)?)?;
+            let before = self.newest_version(batch, &write.key, &now)?;
             if !changes_nothing(&write, before.as_ref()) {
                 self.recent.add(at, &write.key);
             }
@@ -361,7 +371,7 @@ impl RowMachine {
         VersionWriter { at, part, changes: Vec::new(), storages: BTreeSet::new() }
     }
 
-    /// Replaces the newest version of a row, which lies at `now`.
+    /// Replaces the newest version of a row by one at `now`.
     pub(crate) fn put_version(
         &mut self,
         batch: &mut Batch,
@@ -384,6 +394,10 @@ impl RowMachine {
         self.counts.change(&key, size_before, value.as_ref().map(Bytes::len));
         writer.storages.insert(storage_of(&key));
         let replaced = before.as_ref().map_or(Timestamp(0), |before| before.at);
+        before.iter().for_each(|before| self.clear_aside(batch, &key, before));
+        if value.is_none() && batch.feature_level >= ASIDE_LEVEL && can_be_aside(&key) {
+            self.deleted_rows += 1;
+        }
         // A fold may come so late that no reader is left for the version that it replaces.
         if let Some(before) = before.filter(|_| at > self.main.horizon) {
             let past = key_layout::past(batch.layout, &key, before.at);
@@ -417,6 +431,7 @@ impl RowMachine {
         batch.overlay.put(key, encode_changes(changes, batch.feature_level));
         changes.clear();
         self.collection.on_list(at, part);
+        self.setting_aside.on_list(at, part);
     }
 
     fn move_horizon(&mut self, batch: &mut Batch, proposed: Timestamp) {
@@ -492,8 +507,9 @@ impl Machine for RowMachine {
     }
 
     fn events_for_leader(&mut self) -> Option<Parcel> {
-        let clock = self.main.clock;
-        (self.told.replace(clock) != Some(clock)).then(|| Parcel::new(clock))
+        let (clock, deleted_rows) = (self.main.clock, std::mem::take(&mut self.deleted_rows));
+        let is_news = self.told.replace(clock) != Some(clock) || deleted_rows > 0;
+        is_news.then(|| Parcel::new(Progress { clock, deleted_rows }))
     }
 
     fn background_step(
@@ -502,12 +518,18 @@ impl Machine for RowMachine {
         layout: Layout,
         budget: usize,
     ) -> Result<Option<WriteBatch>, StoreFailure> {
-        let (state, horizon) = ((state, layout), self.stages.collectable(self.main.horizon));
-        let removed = self.collection.step(state, horizon, &self.shards, budget)?;
-        Ok((!removed.changes.is_empty()).then_some(removed))
+        let (state, MainRecord { horizon, aside_until, .. }) = ((state, layout), &self.main);
+        // One step does not do both: it could set a record aside that it also removes.
+        let changed = if self.collection.has_work() {
+            let horizon = self.stages.collectable(*horizon);
+            self.collection.step(state, (horizon, *aside_until), &self.shards, budget)?
+        } else {
+            self.setting_aside.step(state, (*horizon, *aside_until), budget)?
+        };
+        Ok((!changed.changes.is_empty()).then_some(changed))
     }
 
     fn has_background_work(&self) -> bool {
-        self.collection.has_work()
+        self.collection.has_work() || self.setting_aside.has_work(self.main.aside_until)
     }
 }

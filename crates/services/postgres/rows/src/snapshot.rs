@@ -4,8 +4,8 @@ use crate::command::get_writes;
 use crate::garbage::collection::read_changes;
 use crate::garbage::holds::Hold;
 use crate::key_layout::{
-    CHANGES, COUNTS, DECISIONS, HELD, HELD_ROWS, HOLDS, NOW, PARTS, PAST, PIECES, RESERVATIONS,
-    SHARDS, STAGED, STAGES, is_first_list,
+    ASIDE, CHANGES, COUNTS, DECISIONS, HELD, HELD_ROWS, HOLDS, NOW, PARTS, PAST, PIECES,
+    RESERVATIONS, SHARDS, STAGED, STAGES, is_first_list,
 };
 use crate::reservations;
 use crate::row_counts::RowCount;
@@ -38,6 +38,7 @@ const RECORDS: SnapshotRecords = SnapshotRecords {
         Space { space: STAGED, tag: 51 },
         Space { space: HOLDS, tag: 59 },
         Space { space: PIECES, tag: 60 },
+        Space { space: ASIDE, tag: 61 },
     ],
     before_sessions: 0,
     check,

@@ -41,6 +41,11 @@ impl Version {
         self.value.as_ref().map(Bytes::len)
     }
 
+    pub(crate) fn as_borrowed(&self) -> Version<&[u8]> {
+        let Version { at, replaced_another, is_ingested, .. } = *self;
+        Version { at, value: self.value.as_deref(), replaced_another, is_ingested }
+    }
+
     pub(crate) fn encode(&self) -> Bytes {
         let mut out =
             BytesMut::with_capacity(HEAD_BYTES + self.value.as_ref().map_or(0, Bytes::len));

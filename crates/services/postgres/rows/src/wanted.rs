@@ -1,9 +1,10 @@
 //! The records that a [`Reader`] will look up, for a group that is read at another member.
 //!
 //! They are hints (`store::EngineSnapshot::prefetch`). Only a move announces older versions. Other
-//! readers ask for those, and for stages, when they meet them.
+//! readers ask for those, for deletions that are aside, and for stages,
+//! when they meet them.
 
-use crate::key_layout::{self, COUNTS, HELD_ROWS, NOW, space_of};
+use crate::key_layout::{self, ASIDE, COUNTS, HELD_ROWS, NOW, space_of};
 use crate::{Direction, Reader, Span, Timestamp};
 use bytes::Bytes;
 use store::{PREFIX_LENGTH, Wanted};
@@ -65,7 +66,9 @@ impl Reader {
             let past =
                 |at| key_layout::past(self.view.layout(), key, at).slice(PREFIX_LENGTH - 1..);
             let (from, to) = (past(Timestamp(u64::MAX)), Span::key(&past(Timestamp(0))).end);
-            [row(key), Wanted::Range { from, to, is_back: false, pairs_max: ANNOUNCED_VERSIONS }]
+            let past = Wanted::Range { from, to, is_back: false, pairs_max: ANNOUNCED_VERSIONS };
+            let aside = self.needs_aside(self.horizon()).then(|| Wanted::Record(name(ASIDE, key)));
+            [row(key), past].into_iter().chain(aside)
         };
         self.prefetch(keys.into_iter().flat_map(versions).collect());
     }

@@ -10,13 +10,14 @@ use crate::commit::Timestamp;
 use crate::limits::{RUN_MERGE_AGE, RUN_ROWS_MIN};
 use crate::packed_rows::PackedRows;
 use crate::reader::{Direction, Reader};
+use crate::replaced_versions::ReplacedVersions;
 use crate::span::Span;
 use bytes::Bytes;
 use mutants::Threshold;
 use store::StoreFailure;
 
 pub(super) struct HoppingScan<'a> {
-    known: &'a Hints<Run>,
+    known: &'a Hints,
     reader: &'a Reader,
     direction: Direction,
     limit: usize,
@@ -26,9 +27,6 @@ pub(super) struct HoppingScan<'a> {
     rest: Span,
     streak: Option<Streak>,
     written: WrittenRows,
-    deleted: Deleted,
-    /// What the streaks since the last row will add to its cost.
-    gap_cost: usize,
 }
 
 /// Deleted rows and runs that follow each other.
@@ -43,18 +41,9 @@ struct Streak {
     runs: Vec<Span>,
 }
 
-/// The deleted rows that a scan has met.
-#[derive(Clone, Copy)]
-pub(super) struct Deleted {
-    /// How many a later scan would pass. Those between two rows count as a short run at most.
-    pub(super) cost: usize,
-    /// All of them have been missing since this timestamp.
-    pub(super) since: Timestamp,
-}
-
 impl<'a> HoppingScan<'a> {
     pub(super) fn new(
-        known: &'a Hints<Run>,
+        known: &'a Hints,
         reader: &'a Reader,
         span: &Span,
         direction: Direction,
@@ -62,26 +51,12 @@ impl<'a> HoppingScan<'a> {
         at: Timestamp,
     ) -> HoppingScan<'a> {
         let (rows, rest, written) = (PackedRows::default(), span.clone(), WrittenRows::default());
-        let (streak, deleted) = (None, Deleted { cost: 0, since: reader.horizon() });
-        HoppingScan {
-            known,
-            reader,
-            direction,
-            limit,
-            at,
-            rows,
-            rest,
-            streak,
-            written,
-            deleted,
-            gap_cost: 0,
-        }
+        HoppingScan { known, reader, direction, limit, at, rows, rest, streak: None, written }
     }
 
-    pub(super) fn rows(mut self) -> Result<(PackedRows, Deleted), StoreFailure> {
+    pub(super) fn rows(mut self) -> Result<PackedRows, StoreFailure> {
         self.read_legs()?;
-        self.deleted.cost += self.gap_cost;
-        Ok((self.rows, self.deleted))
+        Ok(self.rows)
     }
 
     fn read_legs(&mut self) -> Result<(), StoreFailure> {
@@ -113,12 +88,13 @@ impl<'a> HoppingScan<'a> {
     /// Reads a leg. Returns whether there are enough rows now.
     fn read(&mut self, leg: &Span) -> Result<bool, StoreFailure> {
         let reader = self.reader;
-        reader.visit_newest(leg, self.direction, |key, newest| {
+        let mut replaced = ReplacedVersions::new(reader, leg, self.direction, self.at);
+        reader.visit_newest(leg, self.direction, self.at, |key, newest| {
             let older;
             let value = if newest.at <= self.at {
                 newest.value
             } else {
-                older = reader.seen_before(key, &newest, self.at)?;
+                older = replaced.value(key, &newest)?;
                 older.as_deref()
             };
             match value {
@@ -133,7 +109,6 @@ impl<'a> HoppingScan<'a> {
     fn take(&mut self, key: &[u8], value: &[u8]) -> Result<(), StoreFailure> {
         if self.streak.is_some() {
             self.end_streak(Some(&Span::key(&Bytes::copy_from_slice(key))))?;
-            self.deleted.cost += std::mem::take(&mut self.gap_cost);
         }
         if self.rows.is_empty() {
             self.rows.reserve(self.limit, key.len() + value.len());
@@ -178,8 +153,7 @@ impl<'a> HoppingScan<'a> {
                 Some(last) => self.direction.behind(&self.rest, &Span::key(&last)),
                 None => self.rest.clone(),
             },
-            // An older snapshot of the engine may have rows whose records this one lacks.
-            since: self.reader.horizon(),
+            since: self.reader.all_deletions_since(self.at),
             marks: Vec::new(),
             passed: 0,
             runs: Vec::new(),
@@ -192,9 +166,6 @@ impl<'a> HoppingScan<'a> {
         let Some(Streak { onward, since, marks, passed, runs }) = self.streak.take() else {
             return Ok(());
         };
-        let cost = if runs.is_empty() { passed } else { RUN_ROWS_MIN };
-        self.gap_cost = RUN_ROWS_MIN.min(self.gap_cost + cost);
-        self.deleted.since = self.deleted.since.max(since);
         let mut span = onward.clone();
         if let Some(next) = next {
             (span, self.rest) =
@@ -215,7 +186,7 @@ impl<'a> HoppingScan<'a> {
         if self.at <= run.until {
             return Ok(vec![run]);
         }
-        let written = self.written.within(self.reader, &run, self.at, run.rows())?;
+        let written = self.written.within(self.reader, &run, self.at)?;
         let mut parts = written.map_or(Vec::new(), |written| run.cut(written, self.at));
         self.known.keep(self.reader, &run.span, &parts, self.at)?;
         if self.direction == Direction::Descending {

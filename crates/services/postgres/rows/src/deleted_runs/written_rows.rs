@@ -1,8 +1,8 @@
-//! Written rows: what a scan reads from the lists of changes, to renew hints for its timestamp.
+//! Written rows: what a scan reads from the lists of changes, to renew runs for its timestamp.
 //!
 //! Invariant: every call has the same reader and timestamp.
 
-use super::hints::Hint;
+use super::Run;
 use crate::commit::Timestamp;
 use crate::garbage::collection::{read_changes, read_publication};
 use crate::key_layout;
@@ -28,18 +28,17 @@ struct Changes {
 }
 
 impl WrittenRows {
-    /// The keys in a hint's span that were written after it and up to `at`, in ascending order.
-    /// `None` if the lists may be gone, lack some, or cost more than passing `budget` rows.
-    pub(super) fn within<'a, H: Hint>(
+    /// The keys in a run's span that were written after it and up to `at`, in ascending order.
+    /// `None` if the lists may be gone, lack some, or cost more than passing its rows.
+    pub(super) fn within<'a>(
         &'a mut self,
         reader: &Reader,
-        hint: &H,
+        run: &Run,
         at: Timestamp,
-        budget: usize,
-    ) -> Result<Option<impl Iterator<Item = &'a Bytes> + use<'a, H>>, StoreFailure> {
-        let (span, until) = (hint.span(), hint.until());
+    ) -> Result<Option<impl Iterator<Item = &'a Bytes> + use<'a>>, StoreFailure> {
+        let (span, until) = (&run.span, run.until);
         if self.0.as_ref().is_none_or(|changes| changes.after > until) {
-            self.0 = changes_between(reader, until, at, budget)?;
+            self.0 = changes_between(reader, until, at, run.rows())?;
         }
         let has_all = |changes: &&Changes| !changes.published.iter().any(|one| one.meets(span));
         Ok(self.0.as_ref().filter(has_all).map(|changes| {

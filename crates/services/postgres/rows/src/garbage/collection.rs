@@ -114,7 +114,7 @@ struct Round {
     horizon: Timestamp,
     /// The round goes through the engine once. It has come to this key.
     next: Bytes,
-    /// The same for the pieces of old copies, which lie behind all else.
+    /// The same for the pieces and deletions of old copies, which lie behind all else.
     next_piece: Bytes,
 }
 
@@ -150,6 +150,11 @@ impl Collection {
         (self.is_due, self.round) = (true, None);
     }
 
+    /// Whether all lists of changes up to this timestamp are removed, with their deletions.
+    pub(crate) fn has_passed(&self, at: Timestamp) -> bool {
+        self.next_list.0 > at
+    }
+
     pub(crate) fn has_work(&self) -> bool {
         self.is_due || self.round.is_some()
     }
@@ -159,7 +164,7 @@ impl Collection {
     pub(crate) fn step(
         &mut self,
         (state, layout): (&dyn EngineSnapshot, Layout),
-        horizon: Timestamp,
+        (horizon, aside_until): (Timestamp, Timestamp),
         shards: &ShardTable,
         budget: usize,
     ) -> Result<WriteBatch, StoreFailure> {
@@ -170,7 +175,7 @@ impl Collection {
             return Ok(WriteBatch::default());
         };
         let removed = WriteBatch::default();
-        let mut step = Step { state, layout, horizon, left: budget, removed };
+        let mut step = Step { state, layout, horizon, aside_until, left: budget, removed };
         // In the order of their keys.
         let is_done = self.remove_old_copies(&mut step, shards, &mut next, &mut next_piece)?
             && self.remove_lists(&mut step)?
@@ -200,10 +205,10 @@ impl Collection {
         };
         let old = shards.iter().filter(|shard| is_old(shard.place));
         let old = old.map(|shard| key_layout::of_span(step.layout, &shard.span));
-        let old: Vec<[Bounds; 3]> = old.collect();
+        let old: Vec<[Bounds; 4]> = old.collect();
         // All newest versions have smaller keys than replaced ones.
-        for space in 0..3 {
-            let next = if space == 2 { &mut *next_piece } else { &mut *next };
+        for space in 0..4 {
+            let next = if space >= 2 { &mut *next_piece } else { &mut *next };
             for rows in &old {
                 if !step.remove(rows[space].clone(), next, |_| true)? {
                     return Ok(false);
@@ -233,19 +238,7 @@ impl Collection {
                 return Ok(false);
             }
             step.left = step.left.saturating_sub(changes.len());
-            for Change { key, replaced, may_be_deleted } in changes {
-                if replaced > Timestamp(0) {
-                    step.removed.delete(key_layout::past(layout, &key, replaced));
-                }
-                let now = || key_layout::now(layout, &key);
-                // A deleted row may have been written again since.
-                let newest = if may_be_deleted { state.get(&now())? } else { None };
-                let newest = Version::found(&key, newest).map_err(corrupt)?;
-                let is_gone = |newest: Version| newest.at == at && newest.value.is_none();
-                if newest.is_some_and(is_gone) || step.dropped(&key, at)?.is_some() {
-                    step.removed.delete(now());
-                }
-            }
+            changes.iter().try_for_each(|change| step.remove_change(change, at))?;
             let part = key_layout::part_of_changes(&key).unwrap_or_default();
             self.next_list = (at, part.saturating_add(1));
             step.removed.delete(key);
@@ -288,12 +281,39 @@ struct Step<'a> {
     state: &'a dyn EngineSnapshot,
     layout: Layout,
     horizon: Timestamp,
+    aside_until: Timestamp,
     /// How many records it may still look at.
     left: usize,
     removed: WriteBatch,
 }
 
 impl Step<'_> {
+    /// Removes the version that a commit has replaced, and the record of its deletion.
+    fn remove_change(&mut self, change: &Change, at: Timestamp) -> Result<(), StoreFailure> {
+        let (layout, key) = (self.layout, &change.key);
+        if change.replaced > Timestamp(0) {
+            self.removed.delete(key_layout::past(layout, key, change.replaced));
+        }
+        let corrupt = |_| StoreFailure::CorruptState { group: layout.group, record: "a row" };
+        // A deleted row may have been written again since.
+        let is_gone = |place: &Bytes| -> Result<bool, StoreFailure> {
+            let newest = Version::found(key, self.state.get(place)?).map_err(corrupt)?;
+            Ok(newest.is_some_and(|newest| newest.at == at && newest.value.is_none()))
+        };
+        let now = || key_layout::now(layout, key);
+        if at <= self.aside_until && change.may_go_aside() {
+            let aside = key_layout::aside(layout, key);
+            if is_gone(&aside)? {
+                self.removed.delete(aside);
+                return Ok(());
+            }
+        }
+        if (change.may_be_deleted && is_gone(&now())?) || self.dropped(key, at)?.is_some() {
+            self.removed.delete(now());
+        }
+        Ok(())
+    }
+
     /// The storage that a commit has given up with this row, unless a repair has undone that.
     fn dropped<'k>(
         &self,

@@ -2,7 +2,7 @@
 
 use crate::commit::Timestamp;
 use crate::garbage::collection::{read_changes, read_publication};
-use crate::key_layout::{self, NOW, PIECES};
+use crate::key_layout::{self, ASIDE, NOW, PIECES};
 use crate::limits::{CLEARED_AT_ONCE, MOVED_CHANGES_MAX};
 use crate::reader::{Direction, Reader};
 use crate::row_counts::RowCounts;
@@ -51,7 +51,11 @@ impl Reader {
     /// If the engine fails.
     pub fn last_row(&self, span: &Span) -> Result<Option<Bytes>, StoreFailure> {
         let last = |space| self.newest_in(space, span, Direction::Descending).next().transpose();
-        Ok([last(NOW)?, last(PIECES)?].into_iter().flatten().map(|(key, _)| key).max())
+        Ok([last(NOW)?, last(PIECES)?, last(ASIDE)?]
+            .into_iter()
+            .flatten()
+            .map(|(key, _)| key)
+            .max())
     }
 
     /// The beginning of a span with about [`CLEARED_AT_ONCE`] versions of any rows.
@@ -60,13 +64,13 @@ impl Reader {
     /// If the engine fails.
     pub fn clearable(&self, span: &Span) -> Result<Span, StoreFailure> {
         let mut end = span.end.clone();
-        let [now, past, pieces] = key_layout::of_span(self.view.layout(), span);
+        let [now, past, pieces, aside] = key_layout::of_span(self.view.layout(), span);
         let versions = Threshold::ClearedVersions.of(CLEARED_AT_ONCE);
         let next = |bounds| {
             let (from, to) = as_slices(&bounds);
             self.view.snapshot().scan(from, to).nth(versions).transpose()
         };
-        for (key, _) in [next(now)?, next(pieces)?].into_iter().flatten() {
+        for (key, _) in [next(now)?, next(pieces)?, next(aside)?].into_iter().flatten() {
             end = end.min(key.slice(PREFIX_LENGTH..));
         }
         if let Some((key, _)) = next(past)? {

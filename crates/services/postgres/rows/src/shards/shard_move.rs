@@ -173,7 +173,8 @@ impl RowMachine {
         for MovedRow { key, versions } in rows {
             self.collection.on_arrival(&key);
             let now = key_layout::now(batch.layout, &key);
-            let mut known = Version::found(&now, batch.overlay.get(&now)?)?;
+            let mut known = self.newest_version(batch, &key, &now)?;
+            known.iter().for_each(|known| self.clear_aside(batch, &key, known));
             if known.as_ref().is_some_and(is_gone) {
                 known = None;
                 // Without the deletion, readers would find what was there before.

@@ -70,7 +70,7 @@ impl RowMachine {
         writes.truncate(keys_max.max(1));
         self.fold_keys(batch, at, &writes)?;
         // The versions that are replaced are written again, and may be much longer.
-        let replacements = with_newest(Blocks::of_batch(batch), writes, bytes_max)?;
+        let replacements = with_newest(self, Blocks::of_batch(batch), writes, bytes_max)?;
         let folded = replacements.len();
         head.swept = match replacements.last() {
             Some((last, _)) if folded < found || !is_last => {
@@ -104,7 +104,8 @@ impl RowMachine {
             }
             staged.sort_unstable_by(|one, other| one.key.cmp(&other.key));
             staged.dedup();
-            let (mut head, replacements) = (head.clone(), with_newest(blocks, staged, usize::MAX)?);
+            let (mut head, replacements) =
+                (head.clone(), with_newest(self, blocks, staged, usize::MAX)?);
             self.write_folded(batch, &mut head, at, replacements)?;
             self.stages.save(batch, head);
         }
@@ -137,13 +138,14 @@ impl RowMachine {
 
 /// The first writes, until the rows that they replace have about so many bytes. At least one.
 fn with_newest(
+    machine: &RowMachine,
     rows: Blocks<'_>,
     writes: Vec<Write>,
     bytes_max: usize,
 ) -> Result<Vec<Replacement>, StoreFailure> {
     let (mut versions, mut bytes) = (Vec::with_capacity(writes.len()), 0);
     'all: for writes in writes.chunk_by(|one, next| storage_of(&one.key) == storage_of(&next.key)) {
-        let mut newest = NewestVersions::of(rows, writes.iter().map(|write| &write.key))?;
+        let mut newest = NewestVersions::of(machine, rows, writes.iter().map(|write| &write.key))?;
         for write in writes {
             let version = newest.next(&write.key)?;
             // Deletions count nothing: some members have removed them already.

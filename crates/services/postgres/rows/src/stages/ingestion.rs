@@ -20,7 +20,7 @@ use super::staging::refusal_by;
 use crate::command::{Outcome, get_list};
 use crate::commit::{Read, Timestamp};
 use crate::garbage::collection::encode_publication;
-use crate::key_layout::{self, NOW, PIECES, space_of};
+use crate::key_layout::{self, ASIDE, NOW, PIECES, space_of};
 use crate::limits::{KEY_BYTES_MAX, STORAGE_BYTES};
 use crate::lock_mark::is_lock_mark;
 use crate::row_counts::{RowCount, storage_of};
@@ -258,7 +258,7 @@ impl RowMachine {
                 // The claim would hide the rows that arrive.
                 Some(Place::Arriving { .. }) => return Ok(false),
             }
-            for space in [NOW, PIECES] {
+            for space in [NOW, PIECES, ASIDE] {
                 let bounds = key_layout::in_space(batch.layout, space, &own);
                 let (from, to) = as_slices(&bounds);
                 for pair in batch.overlay.scan(from, to) {

@@ -8,7 +8,7 @@ use super::Stages;
 use super::blocks::{Blocks, Probe};
 use super::head::{Lane, StageHolder, StageState, StageStatus};
 use crate::commit::{Holder, Read, Timestamp, Write};
-use crate::key_layout::space_of;
+use crate::key_layout::{NOW, space_of};
 use crate::reader::{Direction, Reader};
 use crate::row_counts::RowCount;
 use crate::span::Span;
@@ -113,7 +113,16 @@ impl Reader {
         key: &[u8],
         at: Timestamp,
     ) -> Result<Option<Version>, StoreFailure> {
-        let newest = self.newest(key)?;
+        self.over_stages(key, self.newest_for(key, at)?, at)
+    }
+
+    /// The later of a row's newest version and those in the stages that a reader at `at` sees.
+    pub(crate) fn over_stages(
+        &self,
+        key: &[u8],
+        newest: Option<Version>,
+        at: Timestamp,
+    ) -> Result<Option<Version>, StoreFailure> {
         if !self.has_stages() {
             return Ok(newest);
         }
@@ -145,7 +154,10 @@ impl Reader {
         if direction == Direction::Descending {
             parts.reverse();
         }
-        let newest = move |part: Span| self.newest_in(space, &part, direction);
+        let newest = move |part: Span| match space {
+            NOW => self.newest_versions(&part, direction, until),
+            _ => Box::new(self.newest_in(space, &part, direction)),
+        };
         let mut versions: Versions<'_> = Box::new(parts.into_iter().flat_map(newest));
         if direction == Direction::Descending && planted(Bug::LayerSkippedBackward) {
             return Ok(versions);

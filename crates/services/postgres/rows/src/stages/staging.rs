@@ -98,7 +98,7 @@ impl RowMachine {
         let blocks = Blocks::of_batch(batch);
         let mut layers = Layers::new(blocks, &self.stages, Timestamp(u64::MAX));
         for keys in keys.chunk_by(|one, next| storage_of(&one.key) == storage_of(&next.key)) {
-            let mut versions = NewestVersions::of(blocks, keys.iter().map(|one| &one.key))?;
+            let mut versions = NewestVersions::of(self, blocks, keys.iter().map(|one| &one.key))?;
             for StagedKey { key, since, intent } in keys {
                 let newest = layers.over(key, versions.next(key)?)?;
                 // As in the check of a commit, an ingested row is no change.

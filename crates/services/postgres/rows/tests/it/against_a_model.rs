@@ -20,6 +20,9 @@ enum Step {
     MoveHorizon {
         age: u64,
     },
+    SetAside {
+        age: u64,
+    },
     Collect,
     Restart,
     Copy,
@@ -31,7 +34,8 @@ fn step() -> impl Strategy<Value = Step> {
     prop_oneof![
         12 => (reads, writes).prop_map(|(reads, writes)| Step::Commit { reads, writes }),
         1 => (0..6u64).prop_map(|age| Step::MoveHorizon { age }),
-        1 => Just(Step::Collect),
+        2 => (0..3u64).prop_map(|age| Step::SetAside { age }),
+        3 => Just(Step::Collect),
         1 => Just(Step::Restart),
         1 => Just(Step::Copy),
     ]
@@ -111,7 +115,7 @@ proptest! {
     #[test]
     #[ignore = "slow"]
     fn a_group_does_what_the_model_does(steps in prop::collection::vec(step(), 1..40)) {
-        let mut group = Group::new();
+        let mut group = Group::of_level(8);
         let mut model =
             Model { states: vec![BTreeMap::new()], changes: vec![Vec::new()], horizon: 0 };
         for step in steps {
@@ -137,6 +141,9 @@ proptest! {
                     let horizon = model.clock().saturating_sub(age);
                     group.enter(&Command::MoveHorizon(Timestamp(horizon)));
                     model.horizon = model.horizon.max(horizon);
+                }
+                Step::SetAside { age } => {
+                    group.enter(&Command::SetAside(Timestamp(model.clock().saturating_sub(age))));
                 }
                 Step::Collect => group.collect(),
                 Step::Restart => group = group.restarted(),

@@ -3,10 +3,9 @@
 use crate::support::{Group, write};
 use bytes::Bytes;
 use clocks::GroupId;
+use mutants::{Assertions, Bug, plant};
 use proptest::prelude::*;
-use sql_rows::limits::{
-    RUN_BYTES, RUN_MARKS, RUN_ROWS_MIN, SPARSE_ROWS_MAX, SPARSE_ROWS_MIN, SPARSE_WRITES_MAX,
-};
+use sql_rows::limits::{PASSED_VERSIONS_MAX, RUN_BYTES, RUN_MARKS, RUN_ROWS_MIN};
 use sql_rows::{
     Command, Commit, DeletedRuns, Direction, PackedRows, Reader, ShardCommand, Span, Timestamp,
     Write,
@@ -31,7 +30,7 @@ struct Queue {
 
 impl Queue {
     fn new(direction: Direction) -> Queue {
-        Queue { group: Group::new(), runs: DeletedRuns::default(), direction }
+        Queue { group: Group::of_level(8), runs: DeletedRuns::default(), direction }
     }
 
     /// The first jobs that a reader sees, and how many records it has passed for them.
@@ -182,66 +181,60 @@ fn scattered(numbers: Range<u32>, spacing: u32) -> Vec<Write> {
     numbers.map(|number| write(&job(number), number.is_multiple_of(spacing).then_some(1))).collect()
 }
 
-/// A table with so many rows between deleted ones, which has been scanned once.
-fn sparse(direction: Direction, rows: usize) -> Queue {
-    let (mut queue, all) = (Queue::new(direction), 0..SPACING * rows as u32);
-    queue.group.commit(vec![], writes(all.clone(), Some(0)));
-    queue.group.commit(vec![], scattered(all.clone(), SPACING));
-    assert!(passed_by_scan(&queue) >= all.len());
-    queue
-}
-
-/// Checks the rows of a whole scan, and returns how many records it has passed.
-fn passed_by_scan(queue: &Queue) -> usize {
+/// The rows at a timestamp, and how many records the scan has passed.
+fn scan_at(queue: &Queue, at: u64) -> (Vec<(Bytes, Bytes)>, usize) {
     let (reader, all) = (queue.group.reader(), Span::prefix(b"t001"));
-    let (keys, passed) = queue.head(&reader, usize::MAX);
-    let plain = reader.scan(&all, queue.direction, usize::MAX, reader.clock());
-    assert!(plain.expect("it can be read").into_iter().map(|(key, _)| key).eq(keys));
-    passed
+    let before = queue.group.engine.passed();
+    let rows = queue.runs.scan(&reader, &all, queue.direction, usize::MAX, Timestamp(at));
+    (rows.expect("it can be read").into_rows(), queue.group.engine.passed() - before)
 }
 
 #[test]
-fn scattered_deletions_are_passed_once() {
+fn scattered_deletions_are_set_aside_and_stay_visible_to_old_snapshots() {
+    const ROWS: u32 = 100;
     for direction in DIRECTIONS {
-        let mut queue = sparse(direction, SPARSE_ROWS_MAX + 30);
-        assert_eq!(passed_by_scan(&queue), 0);
-        let earlier = queue.group.reader();
-        let rows = queue.head(&earlier, usize::MAX).0;
-        queue.group.commit(vec![], [writes(7..9, Some(2)), writes(40..41, None)].concat());
-        // Only the list of changes.
-        assert_eq!([passed_by_scan(&queue), passed_by_scan(&queue)], [2, 0]);
-        assert_eq!(queue.head(&earlier, usize::MAX), (rows, 0));
+        let mut queue = Queue::new(direction);
+        queue.group.commit(vec![], writes(0..SPACING * ROWS, Some(0)));
+        queue.group.commit(vec![], scattered(0..SPACING * ROWS, SPACING));
+        let [old, new] = [1, 2].map(|at| scan_at(&queue, at).0);
+        assert_eq!([old.len(), new.len()], [SPACING * ROWS, ROWS].map(|rows| rows as usize));
+        queue.group.enter(&Command::SetAside(Timestamp(2)));
+        queue.group.collect();
+        assert_eq!((scan_at(&queue, 1).0, scan_at(&queue, 2).0), (old, new.clone()));
+        // The engine's tombstones are gone after a merge, and a copy has none.
+        queue.group = queue.group.copied();
+        assert_eq!(scan_at(&queue, 2), (new, ROWS as usize + 1));
+        assert_eq!(queue.group.reader().changed_at(&job(1)), Ok(Timestamp(2)));
+        let planted = plant(Some(Bug::AsideSkipped), Assertions::On);
+        assert_eq!(scan_at(&queue, 1).0.len(), ROWS as usize);
+        drop(planted);
+
+        let records = queue.group.records();
+        queue.group.enter(&Command::MoveHorizon(Timestamp(2)));
+        queue.group.collect();
+        assert!(records - queue.group.records() >= (2 * SPACING * ROWS - ROWS) as usize);
     }
 }
 
 #[test]
-fn a_scan_with_few_rows_notes_no_sparse_span() {
-    let passed = |rows| passed_by_scan(&sparse(Direction::Ascending, rows));
-    assert!(passed(SPARSE_ROWS_MIN - 1) > 0);
-    assert_eq!(passed(SPARSE_ROWS_MIN), 0);
-}
-
-#[test]
-fn a_sparse_span_is_found_again_after_many_writes() {
-    let mut queue = sparse(Direction::Ascending, 200);
-    queue.group.commit(vec![], writes(0..SPARSE_WRITES_MAX as u32, Some(2)));
-    assert!(passed_by_scan(&queue) < 10);
-    queue.group.commit(vec![], writes(1..2, Some(3)));
-    assert!(passed_by_scan(&queue) > 1_000);
-    assert_eq!(passed_by_scan(&queue), 0);
-}
-
-#[test]
-fn a_row_that_a_prepared_transaction_writes_into_a_sparse_span_is_found() {
-    let mut queue = sparse(Direction::Ascending, 100);
-    let commit = Commit { writes: writes(301..302, Some(2)), ..Commit::default() };
-    let (decided_in, participants) = (GroupId(17), Vec::new());
-    queue.group.enter(&Command::Prepare { transaction: 7, decided_in, participants, commit });
-    let at = Some(queue.group.reader().clock());
-    queue.group.commit(vec![], writes(1..2, Some(1)));
-    assert_eq!(queue.head(&queue.group.reader(), 2).0, [job(0), job(1)]);
-    queue.group.enter(&Command::Resolve { transaction: 7, at });
-    assert!(queue.head(&queue.group.reader(), 99).0.contains(&job(301)));
+fn an_old_snapshot_reads_the_replaced_versions_in_one_pass() {
+    for direction in DIRECTIONS {
+        let mut queue = Queue::new(direction);
+        (0..3).for_each(|value| _ = queue.group.commit(vec![], writes(0..500, Some(value))));
+        let expected = [1, 2].map(|at| scan_at(&queue, at).0);
+        let scans = |queue: &Queue| {
+            let before = queue.group.engine.scans();
+            assert_eq!([1, 2].map(|at| scan_at(queue, at).0), expected);
+            (queue.group.engine.scans() - before) / 2
+        };
+        assert!(expected[0].iter().all(|(_, value)| value[0] == 0));
+        assert!(expected[1].iter().all(|(_, value)| value[0] == 1));
+        assert_eq!(scans(&queue), 3, "the rows, the first changed row, and the pass");
+        for _ in 0..PASSED_VERSIONS_MAX {
+            queue.group.commit(vec![], writes(250..251, Some(9)));
+        }
+        assert_eq!(scans(&queue), 5, "the pass seeks beyond the versions of a hot row");
+    }
 }
 
 /// Rows of the random tests, of which several make a run.
@@ -257,6 +250,9 @@ enum Step {
     /// So many commits happen elsewhere.
     Advance(u64),
     MoveHorizon {
+        age: u64,
+    },
+    SetAside {
         age: u64,
     },
     KeepReader,
@@ -293,6 +289,7 @@ fn step() -> impl Strategy<Value = Step> {
         1 => (0..ROWS).prop_map(Step::PrepareOrCommit),
         2 => (1..600_u64).prop_map(Step::Advance),
         1 => (0..2_000_u64).prop_map(|age| Step::MoveHorizon { age }),
+        2 => (0..4_u64).prop_map(|age| Step::SetAside { age }),
         1 => Just(Step::KeepReader),
         14 => scan,
     ]
@@ -324,6 +321,10 @@ proptest! {
                 Step::Advance(by) => _ = group.enter(&Command::Advance(Timestamp(clock + by))),
                 Step::MoveHorizon { age } => {
                     group.enter(&Command::MoveHorizon(Timestamp(clock.saturating_sub(age))));
+                    group.collect();
+                }
+                Step::SetAside { age } => {
+                    group.enter(&Command::SetAside(Timestamp(clock.saturating_sub(age))));
                     group.collect();
                 }
                 Step::KeepReader => readers.push(group.reader()),

@@ -22,6 +22,7 @@ pub(crate) struct MeteredEngine {
 struct Counts {
     passed: AtomicUsize,
     gets: AtomicUsize,
+    scans: AtomicUsize,
     bytes: AtomicUsize,
 }
 
@@ -44,6 +45,11 @@ impl MeteredEngine {
     /// The number of single records that were asked for so far.
     pub(crate) fn gets(&self) -> usize {
         self.counts.gets.load(Ordering::Relaxed)
+    }
+
+    /// The number of scans that have begun so far.
+    pub(crate) fn scans(&self) -> usize {
+        self.counts.scans.load(Ordering::Relaxed)
     }
 
     /// The size of all values that were read so far.
@@ -105,6 +111,7 @@ impl Snapshot {
         [from, to]: [Bound<&[u8]>; 2],
         direction: Direction,
     ) -> Pairs<'a> {
+        self.counts.scans.fetch_add(1, Ordering::Relaxed);
         for bound in [from, to] {
             if let Bound::Included(key) | Bound::Excluded(key) = bound {
                 assert!(u16::try_from(key.len()).is_ok(), "the real engine takes no such bound");

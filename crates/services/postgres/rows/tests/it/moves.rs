@@ -33,6 +33,8 @@ fn moved_rows_keep_their_versions_and_take_transactions_at_one_group_only() {
         old.commit(vec![], rows.iter().map(|row| write(row, Some(value))).collect());
     }
     old.commit(vec![], vec![write(&rows[5], None)]);
+    old.enter(&Command::SetAside(Timestamp(4)));
+    old.collect();
 
     // An attempt that was given up leaves rows behind.
     shard(&mut new, ShardCommand::Expect { span: table(), id: 1 });

@@ -164,3 +164,16 @@ fn prepared_only() -> Group {
     group.enter(&Command::Prepare { transaction: 2, decided_in, participants, commit });
     group
 }
+
+#[test]
+fn a_deletion_that_was_set_aside_is_taken_back() {
+    let mut group = Group::of_level(8);
+    group.commit(vec![], vec![write(&key("t001"), Some(1))]);
+    let before = rows(&group);
+    group.commit(vec![], vec![write(&key("t001"), None)]);
+    group.enter(&Command::SetAside(Timestamp(2)));
+    group.collect();
+    group.refound(Refounding { until: Some(Timestamp(1)), ..Refounding::default() });
+    assert_eq!(rows(&group), before);
+    assert_eq!(group.reader().changed_at(&key("t001")), Ok(Timestamp(1)));
+}

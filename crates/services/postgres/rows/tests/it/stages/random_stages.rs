@@ -193,7 +193,7 @@ impl World {
     }
 
     fn step(&mut self) -> Verdict {
-        match self.below(24) {
+        match self.below(26) {
             0..4 if self.open.len() < 4 => {
                 let is_large = self.below(2) == 0;
                 self.begin(is_large);
@@ -208,6 +208,11 @@ impl World {
             7 => {
                 let horizon = Timestamp(self.clock().0.saturating_sub(4 + self.below(6)));
                 self.enter(&Command::MoveHorizon(horizon))?;
+                self.members[1].collect();
+            }
+            24.. => {
+                let until = Timestamp(self.clock().0.saturating_sub(self.below(3)));
+                self.enter(&Command::SetAside(until))?;
                 self.members[1].collect();
             }
             8 if self.below(2) == 0 => self.members[1] = self.members[1].restarted(),
