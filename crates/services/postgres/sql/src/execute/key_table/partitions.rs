@@ -11,7 +11,7 @@ use std::collections::BinaryHeap;
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
-use mutants::Threshold;
+use mutants::{Bug, Threshold, planted};
 use sql_transactions::spill::{BlockFile, SpillError};
 use sql_types::value::datum::{Datum, Row};
 use sql_types::value::row_encoding::{decode_exact, encode_exact};
@@ -139,6 +139,9 @@ impl Partitions {
     }
 
     pub(in crate::execute) fn finish(mut self, context: &Context) -> Result<Partitioned> {
+        if planted(Bug::PartitionCutShort) {
+            self.last_blocks.pop();
+        }
         for (partition, mut block) in self.last_blocks.into_iter().enumerate() {
             self.stored.write(partition, &mut block, context)?;
         }

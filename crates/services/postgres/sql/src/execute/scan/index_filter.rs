@@ -31,7 +31,7 @@ impl IndexFilter {
         context: &mut Context,
     ) -> Result<Option<IndexFilter>> {
         let (mut hashes, mut chunk) = (Vec::new(), FIRST_CHUNK);
-        let hashes_max = context.operator_floor() / size_of::<u32>();
+        let hashes_max = Threshold::WorkMemory.of(context.operator_floor()) / size_of::<u32>();
         for mut span in spans {
             loop {
                 let limit = Threshold::ScanChunk.of(chunk);

@@ -72,6 +72,10 @@ fn a_second_index_spares_the_rows_that_it_does_not_name() {
     let reads = reads_of(&mut client, query, (1050..1060).chain([1200]).sum());
     assert_eq!(reads.gets, 11, "{reads:?}");
     assert!(client.measure(&format!("explain {query}")).0.contains("BitmapAnd"));
+    let shrunk = crate::spilling::spill_early(40);
+    let unfiltered = reads_of(&mut client, query, (1050..1060).chain([1200]).sum());
+    assert!(unfiltered.gets > 50, "the filter exceeds its memory: {unfiltered:?}");
+    drop(shrunk);
     // Each change makes a row match that the scan has not fetched.
     for change in ["shop = 3 where id = 1100", "id = 1000 where id = 3"] {
         other.measure("delete from orders where id = 1000");

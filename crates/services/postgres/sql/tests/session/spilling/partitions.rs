@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
+use mutants::{Assertions, Bug, plant};
+
 use super::{spill_early, watch};
 use crate::isolation::concurrency::{fails, run};
 use crate::memory_host::MemoryHost;
@@ -71,4 +73,20 @@ fn a_partitioned_join_gives_the_rows_before_its_first_error() {
     fails(&answer, "22P02");
     assert!(answer.contains("row 700"), "{answer}");
     assert_eq!(client.session.progress().temporary_bytes(), 0);
+}
+
+#[test]
+fn a_partition_that_loses_rows_changes_the_answer_of_each_operator() {
+    let mut client = MemoryHost::default().connect();
+    client.measure("set work_mem = '64kB'");
+    for query in [
+        "select count(b.body) from R a left join R b on a.k = b.g",
+        "select count(*) from (select distinct k, body from R a) s",
+        "select count(*) from (select k, body, sum(g) from R a group by 1, 2) s",
+    ] {
+        let query = query.replace('R', ROWS);
+        let (expected, _) = client.measure(&query);
+        let _planted = plant(Some(Bug::PartitionCutShort), Assertions::On);
+        assert_ne!(client.measure(&query).0, expected, "{query}");
+    }
 }
