@@ -9,14 +9,14 @@ use crate::suites::shell::output;
 /// Instructions count only within these functions, none of which calls another. The first one polls
 /// a task. A connection has no function of its own, since the compiler merges it into its task.
 const SERVING: [&str; 3] = [
-    "tokio::runtime::task::raw::poll",
-    "*StateMachine>::decide",
-    "store::state_machine::StateMachine::apply",
+    "tokio::runtime::task::raw::poll::<*",
+    "<store::state_machine::StateMachine>::decide",
+    "<store::state_machine::StateMachine>::apply",
 ];
 
 /// For each column of the table: a thread counts if it has run a function with such a name.
 const THREADS: [&[&str]; 2] =
-    [&["redis::connection::", "postgres::connection::"], &["StateMachine::apply"]];
+    [&["redis::connection::", "postgres::connection::"], &["StateMachine>::apply"]];
 
 /// The start of the names of Callgrind's files.
 const PROFILE: &str = "callgrind.out";
@@ -85,7 +85,7 @@ mod tests {
     fn only_threads_that_serve_requests_count() {
         let profiles = [
             "fn=(1) redis::connection::Connection::check\n0 7\ntotals: 20\n",
-            "fn=(1) store::state_machine::StateMachine::apply\ntotals: 300\n",
+            "fn=(1) <store::state_machine::StateMachine>::apply\ntotals: 300\n",
             "fn=(1) redis::available::gossip\ntotals: 4000\n",
         ];
         assert_eq!(sum(&profiles.map(str::to_owned)), [20, 300]);
