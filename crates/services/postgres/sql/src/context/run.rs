@@ -33,6 +33,8 @@ pub(crate) struct Run {
     pub(crate) members: LazyMap<usize, Arc<Members>>,
     /// What such subqueries give as `array(select …)`.
     pub(crate) arrays: LazyMap<usize, Datum>,
+    /// What they give as a single value.
+    pub(crate) scalars: LazyMap<usize, Datum>,
     /// The catalog tables that it has scanned whole, with their rows from the second scan on.
     pub(crate) system_rows: LazyMap<u32, Option<Arc<[Row]>>>,
     pub(crate) lists: Lists,

@@ -417,12 +417,20 @@ fn evaluate_subquery(subquery: &Subquery, row: &[Datum], context: &mut Context) 
     match &subquery.kind {
         SubqueryKind::Exists => Ok(Datum::Bool(!subquery_rows(subquery, row, context)?.is_empty())),
         SubqueryKind::Scalar => {
+            let scalars = &context.statement.run.scalars;
+            if let Some(known) = scalars.get(&subquery.id).filter(|_| !subquery.correlated) {
+                return Ok(known.clone());
+            }
             let rows = subquery_rows(subquery, row, context)?;
             if rows.len() > 1 {
                 let message = "more than one row returned by a subquery used as an expression";
                 return refuse(state::CARDINALITY_VIOLATION, message);
             }
-            rows.rows_from(0).next().map_or(Ok(Datum::Null), first_value)
+            let value = rows.rows_from(0).next().map_or(Ok(Datum::Null), first_value)?;
+            if !subquery.correlated {
+                context.statement.run.scalars.insert(subquery.id, value.clone());
+            }
+            Ok(value)
         }
         SubqueryKind::Array(element) => {
             if let Some(known) = context.statement.run.arrays.get(&subquery.id) {

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use sql_types::value::data_type::oid;
+use sql_types::value::data_type::{category, oid};
 use sql_types::value::datum::Datum;
 use sql_types::vector::is_vector;
 
@@ -132,7 +132,11 @@ fn is_worth_keeping(value: &Expr, query: Estimate) -> bool {
     // A subquery keeps its own rows, and knows when they are out of date.
     let is_plain = !value.has_subquery();
     value.contains(|part, _| match part {
-        Expr::Cast { to, .. } => is_vector(to.oid),
+        // A date or time is read from its text in the run, since the session's zone decides it.
+        Expr::Cast { from, to, .. } => {
+            let is_read = category(to.oid) == 'D' && category(from.oid) != 'D';
+            is_vector(to.oid) || (is_plain && is_repeated && is_read)
+        }
         Expr::Call(call) => {
             let result = call.signature.result.oid;
             let is_dear = result == oid::TSQUERY || (is_repeated && !is_arithmetic(part));
