@@ -36,7 +36,7 @@ use super::spans::{Spans, values_of};
 use super::{Cursor, Demand, evaluate, next_owned, offset, proven, sort};
 use crate::bind::{bind_indexes, partition_rows};
 use crate::catalog::system::SystemRelation;
-use crate::catalog::{ConstraintKind, Relation, storage_prefix};
+use crate::catalog::{ConstraintKind, Relation};
 use crate::context::Context;
 use crate::functions::TextOrder;
 use crate::limits::{CHUNK_BYTES, PREFETCHED_KEYS, PREFETCHED_ROWS};
@@ -491,9 +491,8 @@ fn next_chunk(chunk: usize, found: &PackedRows, context: &Context) -> usize {
 
 /// The key of a row that an index entry names.
 pub(crate) fn row_key(table: &Relation, place: &[u8]) -> Bytes {
-    let mut key = storage_prefix(table.storage);
-    key.extend_from_slice(place);
-    key.into()
+    // With spare capacity, the conversion would allocate a second time.
+    [&table.storage.to_be_bytes()[..], place].concat().into()
 }
 
 /// Visits the rows of a table in which columns have these values, with their keys as last

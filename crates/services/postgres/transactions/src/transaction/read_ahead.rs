@@ -4,10 +4,12 @@
 //! Invariant: it changes neither what a get returns nor what the commit checks. Own writes still
 //! come first, and the rows count only in the snapshot that they were read from.
 
+use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use sql_rows::Span;
+use sql_rows::limits::STORAGE_BYTES;
 
 use super::Transaction;
 use crate::long_row::without_pieces;
@@ -16,15 +18,54 @@ use crate::{Direction, Row, RowSnapshot, Unready};
 
 pub struct ReadAhead {
     snapshot: Weak<dyn RowSnapshot>,
+    rows: Rows,
+}
+
+enum Rows {
     /// Ascending.
-    rows: Vec<Row>,
+    OfSpan(Vec<Row>),
+    /// In the order of the gets that are expected. `None` is a row that is missing or was not read.
+    OfKeys(VecDeque<(Bytes, Option<Bytes>)>),
 }
 
 impl ReadAhead {
     /// How many rows it has.
     pub fn rows(&self) -> usize {
-        self.rows.len()
+        match &self.rows {
+            Rows::OfSpan(rows) => rows.len(),
+            Rows::OfKeys(rows) => rows.iter().filter(|(_, value)| value.is_some()).count(),
+        }
     }
+}
+
+impl Rows {
+    fn take(&mut self, key: &[u8]) -> Option<Row> {
+        match self {
+            Rows::OfSpan(rows) => {
+                Some(rows[rows.binary_search_by(|(known, _)| known[..].cmp(key)).ok()?].clone())
+            }
+            Rows::OfKeys(rows) => {
+                let (key, value) =
+                    std::iter::from_fn(|| rows.pop_front()).find(|row| row.0 == key)?;
+                Some((key, value?))
+            }
+        }
+    }
+}
+
+/// The positions of keys of one storage, in the order of the keys.
+fn ascending(keys: &[Bytes]) -> impl Iterator<Item = usize> + use<> {
+    // Most keys differ in their first bytes, and numbers compare without a look at the keys.
+    let beginning = |key: &Bytes| {
+        let (mut bytes, own) = ([0; 8], key.get(STORAGE_BYTES..).unwrap_or_default());
+        bytes.iter_mut().zip(own).for_each(|(byte, own)| *byte = *own);
+        u64::from_be_bytes(bytes)
+    };
+    let mut order = Vec::from_iter(keys.iter().map(beginning).zip(0_usize..));
+    order.sort_unstable_by(|one, other| {
+        one.0.cmp(&other.0).then_with(|| keys[one.1].cmp(&keys[other.1]))
+    });
+    order.into_iter().map(|(_, position)| position)
 }
 
 impl Transaction {
@@ -32,26 +73,24 @@ impl Transaction {
     /// none that the transaction needs.
     pub fn read_ahead(&self, span: &Span, limit: usize) -> Option<ReadAhead> {
         let rows = self.snapshot.scan(span, Direction::Ascending, limit).ok()?;
-        Some(ReadAhead { snapshot: Arc::downgrade(&self.snapshot), rows })
+        Some(ReadAhead { snapshot: Arc::downgrade(&self.snapshot), rows: Rows::OfSpan(rows) })
     }
 
-    /// The committed rows with these ascending keys. It ends once they have `bytes_max`, and before
-    /// a row that cannot be read now.
-    pub fn read_keys_ahead(
-        &self,
-        keys: impl Iterator<Item = Bytes>,
-        bytes_max: usize,
-    ) -> ReadAhead {
-        let (mut rows, mut bytes) = (Vec::with_capacity(keys.size_hint().0), 0);
-        for key in keys.filter(|key| self.new_storages.binary_search(&storage_of(key)).is_err()) {
-            let Ok(value) = self.snapshot.get(&key) else { break };
-            bytes += key.len() + value.as_ref().map_or(0, Bytes::len);
-            rows.extend(value.map(|value| (key, value)));
-            if bytes >= bytes_max {
+    /// The committed rows of one storage, for gets in the order of these keys. It reads them in
+    /// ascending order, and ends once they have `bytes_max`, or before a row that cannot be read now.
+    pub fn read_keys_ahead(&self, keys: Vec<Bytes>, bytes_max: usize) -> ReadAhead {
+        let (order, mut bytes) = (ascending(&keys), 0);
+        let mut rows = VecDeque::from_iter(keys.into_iter().map(|key| (key, None)));
+        for position in order {
+            let (key, value) = &mut rows[position];
+            if bytes >= bytes_max || self.new_storages.binary_search(&storage_of(key)).is_ok() {
                 break;
             }
+            let Ok(found) = self.snapshot.get(key) else { break };
+            bytes += key.len() + found.as_ref().map_or(0, Bytes::len);
+            *value = found;
         }
-        ReadAhead { snapshot: Arc::downgrade(&self.snapshot), rows }
+        ReadAhead { snapshot: Arc::downgrade(&self.snapshot), rows: Rows::OfKeys(rows) }
     }
 
     /// Whether a storage has rows at another member.
@@ -87,11 +126,11 @@ impl Transaction {
     }
 
     /// Saves the next get its lookup in the snapshot, if the row was read ahead.
-    pub fn prepare_get(&mut self, key: &[u8], ahead: &ReadAhead) {
+    pub fn prepare_get(&mut self, key: &[u8], ahead: &mut ReadAhead) {
         if std::ptr::addr_eq(ahead.snapshot.as_ptr(), Arc::as_ptr(&self.snapshot))
-            && let Ok(position) = ahead.rows.binary_search_by(|(known, _)| known[..].cmp(key))
+            && let Some(row) = ahead.rows.take(key)
         {
-            self.last_found = Some(ahead.rows[position].clone());
+            self.last_found = Some(row);
         }
     }
 }

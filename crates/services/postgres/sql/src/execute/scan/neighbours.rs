@@ -82,7 +82,7 @@ impl Neighbours {
         }
         (self.entries, self.ascending) = (self.entries + 1, self.ascending.saturating_sub(1));
         self.left = self.left.saturating_sub(1);
-        if let Some(ahead) = &self.ahead {
+        if let Some(ahead) = &mut self.ahead {
             context.transaction()?.prepare_get(key, ahead);
         }
         Ok(())
@@ -111,15 +111,13 @@ impl Neighbours {
         if most < least {
             return Ok(());
         }
-        let mut places = Vec::from_iter(places.take(most));
+        let places = Vec::from_iter(places.take(most));
         if places.is_sorted() {
             self.ascending = places.len();
             return Ok(());
         }
         (self.left, self.gets) = (places.len(), self.gets + places.len() - 1);
-        places.sort_unstable();
-        places.dedup();
-        let keys = places.into_iter().map(|place| row_key(table, place));
+        let keys = places.into_iter().map(|place| row_key(table, place)).collect();
         self.ahead = Some(context.transaction()?.read_keys_ahead(keys, bytes));
         Ok(())
     }
