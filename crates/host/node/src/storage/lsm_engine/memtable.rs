@@ -17,7 +17,7 @@ use std::cmp::Ordering;
 use std::hash::{BuildHasher, RandomState};
 use std::ops::Range;
 use std::sync::Arc;
-use store::{SHARED_VALUE_BYTES, has_long_value};
+use store::{PREFIX_LENGTH, SHARED_VALUE_BYTES, has_long_value};
 
 /// A key and its new value; `None` deletes it.
 pub(super) type Change = (Bytes, Option<Bytes>);
@@ -158,7 +158,9 @@ impl Memtable {
 
     /// The newest change of `key`; the outer `None` means that there is none.
     pub(super) fn get(&self, key: HashedKey<'_>) -> Option<Option<Bytes>> {
-        self.runs.iter().rev().find_map(|run| Some(run.value(run.find(key)?)))
+        let beginning = beginning_bit(key.key);
+        let mut runs = self.runs.iter().rev().filter(|run| run.beginnings & beginning != 0);
+        runs.find_map(|run| Some(run.value(run.find(key)?)))
     }
 
     /// All changes, run by run. A later change of a key comes after an earlier one.
@@ -227,6 +229,8 @@ pub(super) struct Run {
     long_bytes: usize,
     /// Index into `entries`, by the hash of the key.
     places: HashTable<u32>,
+    /// The [`beginning_bit`] of each key. A look at `places` would mostly miss the processor's cache.
+    beginnings: u64,
 }
 
 #[derive(Clone, Copy)]
@@ -242,6 +246,14 @@ struct Entry {
 }
 
 const DELETED: u32 = u32::MAX;
+
+/// One of 64 bits, chosen by a key's space and the four bytes behind it, which name a table or an
+/// index. The runs of a load have few of these bits, so lookups of other keys pass them.
+fn beginning_bit(key: &[u8]) -> u64 {
+    let beginning = &key[..key.len().min(PREFIX_LENGTH + 4)];
+    let number = beginning.last_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes));
+    1 << (number.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 58)
+}
 
 impl Run {
     /// Copies the changes, which may be slices of larger buffers, but shares long values.
@@ -269,6 +281,7 @@ impl Run {
                 values.extend_from_slice(value.as_deref().unwrap_or_default());
             }
             run.push(key, entry);
+            run.beginnings |= beginning_bit(key);
             if has_long_value(key) {
                 run.long_bytes += length(value);
             }
@@ -310,6 +323,7 @@ impl Run {
         run.values = [&older.values[..], &newer.values[..]].concat();
         run.value_bytes = older.value_bytes + newer.value_bytes;
         run.long_bytes = older.long_bytes + newer.long_bytes;
+        run.beginnings = older.beginnings | newer.beginnings;
         run.index();
         run
     }
