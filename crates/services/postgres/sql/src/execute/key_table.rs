@@ -1,7 +1,7 @@
 //! Key table: a hash table that numbers the different keys of a join, a grouping or DISTINCT.
 //!
 //! It uses open addressing with linear probing. The hash is SipHash with the session's secret, so a
-//! client cannot choose keys for one slot. Keys whose whole hash is that of an earlier one lie in a
+//! client cannot choose keys for one slot. Keys whose 32 bits of it are those of an earlier one lie in a
 //! B-tree. Under `quorate.plan = plain` all keys have one hash, so that only comparisons decide.
 //!
 //! Invariant: keys are numbered in the order in which they came, and no result depends on a hash.
@@ -22,6 +22,7 @@ use crate::settings::PlanChoice;
 const FIRST_SLOTS: usize = 8;
 
 /// All its keys have one width. NULL equals NULL.
+#[derive(Clone)]
 pub(super) struct KeyTable {
     hasher: KeyHasher,
     length: usize,
@@ -37,12 +38,21 @@ pub(super) struct KeyTable {
 /// A hash, with the number of its first key.
 #[derive(Clone, Copy)]
 struct Slot {
-    hash: u64,
-    first: usize,
+    hash: u32,
+    first: u32,
+    /// That key's [`lone_integer`]. It spares the look at the values, which often misses the cache.
+    integer: i64,
+}
+
+/// Stands for any key that is not one integer, and for itself.
+const OTHER_KEY: i64 = i64::MIN;
+
+fn lone_integer(key: &[Datum]) -> i64 {
+    if let [Datum::Int(integer)] = key { *integer } else { OTHER_KEY }
 }
 
 impl Slot {
-    const FREE: Self = Self { hash: 0, first: usize::MAX };
+    const FREE: Self = Self { hash: 0, first: u32::MAX, integer: OTHER_KEY };
 
     fn is_free(self) -> bool {
         self.first == Self::FREE.first
@@ -96,8 +106,8 @@ impl KeyTable {
         if key.is_empty() || self.length == 0 {
             return (self.length > 0).then_some(0);
         }
-        let slot = self.slots[self.place_of(self.hasher.hash(key))];
-        if slot.is_free() { None } else { self.among_equal_hashes(slot.first, key) }
+        let slot = self.slots[self.place_of(self.hasher.hash(key) as u32)];
+        if slot.is_free() { None } else { self.among_equal_hashes(slot, key) }
     }
 
     /// The number of a key. A new one gets the number that [`Self::len`] was.
@@ -109,11 +119,12 @@ impl KeyTable {
         if 4 * self.length >= 3 * self.slots.len() {
             self.grow();
         }
-        let (hash, number) = (self.hasher.hash(key), self.length);
+        let (hash, number) = (self.hasher.hash(key) as u32, self.length);
         let place = self.place_of(hash);
         if self.slots[place].is_free() {
-            self.slots[place] = Slot { hash, first: number };
-        } else if let Some(known) = self.among_equal_hashes(self.slots[place].first, key) {
+            let first = u32::try_from(number).expect("a grant holds fewer keys");
+            self.slots[place] = Slot { hash, first, integer: lone_integer(key) };
+        } else if let Some(known) = self.among_equal_hashes(self.slots[place], key) {
             return known;
         } else {
             self.collisions.insert(key.to_vec(), number);
@@ -145,7 +156,7 @@ impl KeyTable {
     }
 
     /// The slot that has a hash, or the free one that would take it.
-    fn place_of(&self, hash: u64) -> usize {
+    fn place_of(&self, hash: u32) -> usize {
         let mask = self.slots.len() - 1;
         let mut place = hash as usize & mask;
         while !self.slots[place].is_free() && self.slots[place].hash != hash {
@@ -164,7 +175,10 @@ impl KeyTable {
         }
     }
 
-    fn among_equal_hashes(&self, first: usize, key: &[Datum]) -> Option<usize> {
-        if self.key(first) == key { Some(first) } else { self.collisions.get(key).copied() }
+    fn among_equal_hashes(&self, slot: Slot, key: &[Datum]) -> Option<usize> {
+        let first = slot.first as usize;
+        let is_first = (slot.integer != OTHER_KEY && slot.integer == lone_integer(key))
+            || self.key(first) == key;
+        if is_first { Some(first) } else { self.collisions.get(key).copied() }
     }
 }

@@ -28,8 +28,8 @@ pub(super) enum RowMap {
 /// Rows with equal keys form a chain.
 pub(super) struct Chains {
     keys: KeyTable,
-    /// The first and the last row of each key.
-    ends: Vec<(usize, usize)>,
+    /// The first and the last row of each key. A key that is wanted may have none.
+    ends: Vec<Option<(u32, u32)>>,
     rows: Vec<SparseRow>,
     next: Vec<Option<usize>>,
     /// What the rows take.
@@ -90,10 +90,20 @@ impl<'a> Filled<'a> {
         context: &mut Context,
     ) -> Result<Self> {
         let (mut chains, mut grant) = (Chains::new(context), Grant::up_to(contents.bytes));
-        let mut row = Row::new();
+        // With the wanted keys as its own, one search serves each row.
+        if let Some(wanted) = contents.wanted {
+            (chains.keys, chains.ends) = (wanted.clone(), vec![None; wanted.len()]);
+        }
+        let (mut row, unfiltered) = (Row::new(), Contents { wanted: None, ..contents });
         while input.next_into(&mut row, context)? {
-            contents.with_key(&row, context, |key, row, _| {
-                chains.push(key, row, contents.matching);
+            unfiltered.with_key(&row, context, |key, row, _| {
+                match contents.wanted.map(|_| chains.keys.find(key)) {
+                    None => chains.push(key, row, contents.matching),
+                    Some(None) => {}
+                    Some(number) => {
+                        chains.link(number.filter(|_| !has_null(key)), row, contents.matching)
+                    }
+                }
                 Ok(())
             })?;
             if grant.is_exceeded(chains.bytes(), context)? {
@@ -114,7 +124,7 @@ impl<'a> Filled<'a> {
     /// The mean length of the chains so far.
     pub(super) fn rows_per_key(&self) -> usize {
         let linked = self.chains.next.iter().flatten().count();
-        1 + linked / self.chains.ends.len().max(1)
+        1 + linked / self.chains.ends.iter().flatten().count().max(1)
     }
 
     pub(super) fn into_map(self, context: &mut Context) -> Result<RowMap> {
@@ -142,8 +152,9 @@ impl<'a> Filled<'a> {
         let Chains { keys, ends, rows, next, .. } = self.chains;
         let (mut number, mut rows) = (rows.len(), Vec::from_iter(rows.into_iter().map(Some)));
         context.charge(rows.len())?;
-        for (key, (first, _)) in ends.into_iter().enumerate() {
-            for place in std::iter::successors(Some(first), |place| next[*place]) {
+        for (key, ends) in ends.into_iter().enumerate() {
+            let first = ends.map(|(first, _)| first as usize);
+            for place in std::iter::successors(first, |place| next[*place]) {
                 let row = rows[place].take().map(|row| row.to_row());
                 take(keys.key(key), place, &row.unwrap_or_default(), context)?;
             }
@@ -168,7 +179,9 @@ impl RowMap {
     /// The place of the first row with a key, which has no NULL.
     pub(super) fn first(&self, key: &[Datum]) -> Result<Option<usize>> {
         match self {
-            Self::InMemory(chains) => Ok(chains.keys.find(key).map(|key| chains.ends[key].0)),
+            Self::InMemory(chains) => {
+                Ok(chains.keys.find(key).and_then(|key| Some(chains.ends[key]?.0 as usize)))
+            }
             Self::InFile { rows, .. } => rows.find(key),
         }
     }
@@ -227,18 +240,31 @@ impl Chains {
 
     /// If only its existence counts, a key gets one row.
     pub(super) fn push(&mut self, key: &[Datum], row: &[Datum], matching: Matching) {
+        let number = (!has_null(key)).then(|| self.keys.insert(key));
+        self.ends.resize(self.keys.len(), None);
+        self.link(number, row, matching);
+    }
+
+    /// Adds a row to the chain of the key with this number, or to no chain.
+    fn link(&mut self, key: Option<usize>, row: &[Datum], matching: Matching) {
         let place = self.rows.len();
-        let number = (!key.iter().any(Datum::is_null)).then(|| self.keys.insert(key));
-        match number.map(|number| self.ends.get_mut(number)) {
-            Some(None) => self.ends.push((place, place)),
+        let short = u32::try_from(place).expect("a grant holds fewer rows");
+        match key.map(|key| &mut self.ends[key]) {
+            Some(ends @ None) => *ends = Some((short, short)),
             _ if matching == Matching::Existence => return,
-            Some(Some((_, last))) => self.next[std::mem::replace(last, place)] = Some(place),
+            Some(Some((_, last))) => {
+                self.next[std::mem::replace(last, short) as usize] = Some(place)
+            }
             None => {}
         }
         self.row_bytes += SparseRow::footprint(row);
         self.rows.push(SparseRow::of(row));
         self.next.push(None);
     }
+}
+
+fn has_null(key: &[Datum]) -> bool {
+    key.iter().any(Datum::is_null)
 }
 
 impl SparseRow {
