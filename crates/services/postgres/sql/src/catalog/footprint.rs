@@ -95,6 +95,22 @@ impl Footprint {
     }
 }
 
+/// The numbers and storages of the objects in stored descriptors, once for each descriptor.
+pub(crate) fn storages<'a>(descriptors: impl IntoIterator<Item = &'a [u8]>) -> Result<Vec<u64>> {
+    let mut all = Vec::new();
+    for stored in descriptors {
+        let descriptor: Value = serde_json::from_slice(stored).map_err(damaged)?;
+        for object in descriptor.as_object().into_iter().flat_map(|kinds| kinds.values()) {
+            let indexes = object["indexes"].as_array().into_iter().flatten();
+            let own = std::iter::once(object).chain(indexes);
+            let numbers =
+                own.flat_map(|own| ["oid", "storage", "witness"].map(|it| own[it].as_u64()));
+            all.extend(BTreeSet::from_iter(numbers.flatten()));
+        }
+    }
+    Ok(all)
+}
+
 fn words(text: &str) -> impl Iterator<Item = String> {
     let words = text.split(|letter: char| !letter.is_alphanumeric() && letter != '_');
     words.filter(|word| !word.is_empty()).map(str::to_lowercase)

@@ -14,9 +14,9 @@ use sql_transactions::RowSnapshot;
 use sql_types::error::{Error, state};
 
 use super::Context;
-use crate::catalog::footprint::Footprint;
+use crate::catalog::footprint::{Footprint, storages};
 use crate::catalog::{self, Catalog, Root, root_key};
-use crate::outcome::Result;
+use crate::outcome::{Result, refuse};
 use crate::settings::Isolation;
 
 /// SQLSTATE classes and codes of errors that an inconsistent catalog can cause: dependent objects,
@@ -34,6 +34,27 @@ pub(super) struct Base {
     own: BTreeSet<Bytes>,
     /// The commit has asked for a snapshot of its own.
     is_ending: bool,
+}
+
+impl Base {
+    /// A function has changed the schema in a later snapshot than its caller reads in. Its
+    /// descriptors must name no storage that others have filled in between, or the caller would
+    /// find that storage empty, or find its ingested rows too early.
+    fn check_readable_in(&self, earlier: &Arc<dyn RowSnapshot>, database: u32) -> Result<()> {
+        let Some(later) = &self.snapshot else { return Ok(()) };
+        if Root::of(&**earlier, database)? == Root::of(&**later, database)? {
+            return Ok(());
+        }
+        let theirs = catalog::differing_descriptors([earlier, later], database)?;
+        let theirs = storages(theirs.iter().map(|stored| &stored[..]))?;
+        // What is not new occurs in the old form of its descriptor too.
+        let is_new = |own: &u64| theirs.iter().filter(|other| *other == own).count() == 1;
+        if storages(self.own.iter().map(|stored| &stored[..]))?.iter().any(is_new) {
+            let message = "could not serialize access due to a concurrent schema change";
+            return refuse(state::SERIALIZATION_FAILURE, message);
+        }
+        Ok(())
+    }
 }
 
 impl Context {
@@ -64,6 +85,9 @@ impl Context {
         }
         let (database, now) = (self.known_catalog.database, self.transaction()?.snapshot());
         let Some(base) = &mut self.transaction.base else { return Ok(()) };
+        if base.since > now.timestamp() {
+            return base.check_readable_in(&now, database);
+        }
         let Some(before) = base.snapshot.clone().filter(|_| base.since < now.timestamp()) else {
             return Ok(());
         };

@@ -129,6 +129,25 @@ fn the_calling_query_keeps_its_snapshot_and_so_do_its_stable_functions() {
 }
 
 #[test]
+fn a_caller_does_not_read_a_storage_that_is_newer_than_its_snapshot() {
+    let reload = "truncate marks; insert into marks values (2)";
+    for (change, expected) in [(reload, "40001"), ("comment on table marks is 'theirs'", "1|0 0|1")]
+    {
+        let (mut other, mut client) = pairs().into_iter().next().unwrap();
+        let body = "early := 0; late := 0; perform pg_sleep(1); comment on table marks is 'own'";
+        function(&mut client, body);
+        client.measure(
+            "delete from marks; insert into marks values (1);
+            create function g() returns bigint stable language plpgsql as $$
+            begin return sum(id) from marks; end $$",
+        );
+        client.while_asleep = Some(Box::new(move || _ = other.measure(change)));
+        let answer = client.query("select g(), f(), g()", "");
+        assert!(answer.contains(expected), "{change}: {answer}");
+    }
+}
+
+#[test]
 fn only_the_statement_that_meets_a_changed_row_restarts() {
     for (mut holder, mut client) in pairs() {
         let body = "early := nextval('calls'); perform pg_sleep(1);
