@@ -87,6 +87,11 @@ async fn balance(
     if balance.busiest() < least && !splits.is_on_trial() {
         return Ok(true);
     }
+    // Rows that arrive can raise their new group's horizon above a held snapshot.
+    let hold = sql_rows::Reader::open(&host.engine(), first).and_then(|rows| rows.oldest_hold());
+    if hold.map_err(|failure| failure.to_string())?.is_some() {
+        return Ok(true);
+    }
     let snapshot = tables.read_all(host).await?;
     let may_split = tables.routes_spread(host, &snapshot).await?;
     let may_move = work.len() > 1
