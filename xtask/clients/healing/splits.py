@@ -130,15 +130,15 @@ def loading(nodes: list[Node], script: str, *options: str) -> Iterator[list[str]
 
 def check_blocks(cluster: Cluster, session: psycopg.Connection) -> None:
     """What a block has set before its first row holds at the node of that row."""
-    state = """update tenants set orders = orders where id = %s returning now(), txid_current(),
-        current_user, current_setting('app.tenant'), current_setting('work_mem')"""
+    state = """update tenants set orders = orders where id = %s returning now(), current_user,
+        current_setting('app.tenant'), current_setting('work_mem')"""
     for tenant in [1, 4, 7] * 3:
         rows(session, f"set work_mem = '{tenant}MB'")
         rows(session, "begin")
         rows(session, "set local role clerk")
-        first = "select now(), txid_current(), set_config('app.tenant', %s, true)"
-        ((now, number, _),) = rows(session, first, str(tenant))
-        equal(rows(session, state, tenant), [(now, number, "clerk", str(tenant), f"{tenant}MB")])
+        first = "select now(), set_config('app.tenant', %s, true)"
+        ((now, _),) = rows(session, first, str(tenant))
+        equal(rows(session, state, tenant), [(now, "clerk", str(tenant), f"{tenant}MB")])
         shown = f"select state from pg_stat_activity where pid = {session.info.backend_pid}"
         equal(ask(cluster.nodes[0], shown), [("idle in transaction",)])
         rows(session, "commit")

@@ -399,6 +399,8 @@ pub enum Bug {
     AsideSkipped,
     /// An operator that spills loses the last block of its last partition.
     PartitionCutShort,
+    /// A transaction commits although the row of its id was deleted.
+    EndedIdCommits,
     /// A merge of spilled writes forgets which were rolled back.
     DeadWritesMerged,
     /// A concurrent index build does not rely on the rows that it reads.
@@ -481,7 +483,7 @@ impl Bug {
     ];
 
     /// Those that a simulation catches.
-    pub const ALL: [Bug; 150] = [
+    pub const ALL: [Bug; 151] = [
         Bug::VoteBeforeSync,
         Bug::StaleWriteCounts,
         Bug::LeaseFromReply,
@@ -632,6 +634,7 @@ impl Bug {
         Bug::FetchedRowOutlivesView,
         Bug::IndexBeforeGrant,
         Bug::ClaimsForgotten,
+        Bug::EndedIdCommits,
     ];
 }
 

@@ -198,7 +198,7 @@ VARYING = {
     r'"pg_(available_ext\w+|lock_status|show_all_settings|timezone_\w+)"': "They list the server's.",
     r'"regclass"::"(oid|int)': "The servers give other numbers to a table.",
     r'"(age|mxid_age)"\([^,]*xid': "Rows are never frozen.",
-    r'"(version|pg_backend_pid|txid_current|pg_current_wal_\w+)"': "They describe the server.",
+    r'"(version|pg_backend_pid|txid_current\w*|pg_current_\w+)"': "They describe the server.",
     r'"pg_(\w+_)?(relation|table|indexes|database)_size"': "Rows are stored in another form.",
 }
 

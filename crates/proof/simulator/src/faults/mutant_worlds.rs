@@ -265,6 +265,11 @@ fn shape_for_tasks(bug: Bug, swarm: &mut Swarm) {
         }
         Bug::CommitNotRechecked | Bug::EarlierHolderMissed => swarm.faults.clear(),
         Bug::IndexBeforeGrant => late_appliers(swarm),
+        Bug::EndedIdCommits => {
+            // A process stands still until the ids of its transactions have expired.
+            swarm.faults.clear();
+            often(swarm, &[(FaultKind::Pause, 1_500)]);
+        }
         Bug::ClaimsForgotten => {
             // A migration ingests its rows in many entries, and members restart between them.
             swarm.thresholds.insert(Threshold::StagedKeys, 2);

@@ -7,6 +7,7 @@ mod audits;
 mod closing;
 pub(crate) mod connection;
 mod contention;
+mod events;
 mod feed_judge;
 mod feeds;
 mod handover;
@@ -61,12 +62,14 @@ impl Feature {
     pub const ROUTES: Feature = Feature::new(199, "Routes", 50).late();
     /// A database is split by tenant, and its requests go to the leaders of their rows.
     pub const SPLIT_DATABASE: Feature = Feature::new(200, "SplitDatabase", 50).late();
+    /// Writers stamp rows with the ids of their transactions, and readers follow the lower bound.
+    pub const TRANSACTION_IDS: Feature = Feature::new(201, "TransactionIds", 40).late();
 }
 
 /// How long members keep replaced versions. A migration that was stalled can still commit.
 const RETENTION: Duration = Duration::from_secs(30);
 
-const ROLES: [(Feature, Role, usize); 16] = [
+const ROLES: [(Feature, Role, usize); 18] = [
     (Feature::SQL, Role::Writer, 5),
     (Feature::SQL, Role::Migrator, 1),
     (Feature::CONCURRENT_MIGRATIONS, Role::Migrator, 1),
@@ -83,6 +86,8 @@ const ROLES: [(Feature, Role, usize); 16] = [
     (Feature::HOMES, Role::TenantVisitor, 4),
     (Feature::SPLIT_DATABASE, Role::TenantMover, 1),
     (Feature::SPLIT_DATABASE, Role::TallyClient, 6),
+    (Feature::TRANSACTION_IDS, Role::EventWriter, 4),
+    (Feature::TRANSACTION_IDS, Role::EventFollower, 2),
 ];
 
 pub(super) struct Sql;
@@ -102,6 +107,7 @@ impl Workload for Sql {
             Feature::HOMES,
             Feature::ROUTES,
             Feature::SPLIT_DATABASE,
+            Feature::TRANSACTION_IDS,
         ]
     }
 
@@ -160,6 +166,7 @@ pub(crate) fn features_of(bug: Bug) -> &'static [Feature] {
         | Bug::CounterSurvivesSetval
         | Bug::DeposedCounterCounts
         | Bug::NumberDuringWriteBack => &[Feature::SQL, Feature::SEQUENCES],
+        Bug::EndedIdCommits => &[Feature::SQL, Feature::TRANSACTION_IDS],
         Bug::IndexBeforeGrant => &[Feature::SQL, Feature::PROBES],
         Bug::SharedLocksUnmarked => {
             &[Feature::SQL, Feature::PERIODS, Feature::SLOW_POSTERS, Feature::STALLED_MIGRATIONS]

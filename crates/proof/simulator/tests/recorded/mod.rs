@@ -272,6 +272,9 @@ macro_rules! recorded {
                 Mutant::Core(Bug::MigrationUnchecked), 3, "what SQL acknowledges is there once";
             fn an_ingestion_that_a_restart_forgets_is_caught() =
                 Mutant::Core(Bug::ClaimsForgotten), 1, AGREE;
+            fn a_commit_below_the_lower_bound_is_caught() =
+                Mutant::Core(Bug::EndedIdCommits), 0,
+                "a reader below the lower bound misses no row";
             fn row_locks_that_a_delegate_keeps_to_itself_are_caught() =
                 Mutant::Core(Bug::RowLocksNotHandedOver), 0, "one writer holds a row at a time";
             fn a_commit_that_is_not_checked_again_is_caught() =

@@ -74,6 +74,8 @@ pub const STAMPS_LEVEL: u32 = 8;
 pub const INGESTION_LEVEL: u32 = 8;
 /// The feature level from which deletions are set aside.
 pub const ASIDE_LEVEL: u32 = 8;
+/// The feature level from which open transactions have rows that give them their ids.
+pub const TRANSACTION_IDS_LEVEL: u32 = 8;
 /// Timestamps from one stamp to the next. A group can log so many entries under one stamp.
 pub const STAMP_STEP: usize = 1 << 16;
 /// Stamps that the counter gives out for each entry that it logs.

@@ -623,12 +623,19 @@ impl Reader {
         if !newest.replaced_another {
             return Ok(None);
         }
+        Ok(self.replaced_version(key, at)?.and_then(|version| version.value))
+    }
+
+    /// The latest of a row's replaced versions up to `at`.
+    pub(crate) fn replaced_version(
+        &self,
+        key: &[u8],
+        at: Timestamp,
+    ) -> Result<Option<Version>, StoreFailure> {
         let bounds = key_layout::past_until(self.view.layout(), key, at);
         let (from, to) = as_slices(&bounds);
-        match self.view.snapshot().scan(from, to).next() {
-            Some(pair) => Ok(self.version(pair?.1)?.value),
-            None => Ok(None),
-        }
+        let pair = self.view.snapshot().scan(from, to).next().transpose()?;
+        pair.map(|(_, record)| self.version(record)).transpose()
     }
 }
 

@@ -8,7 +8,7 @@
 use crate::commit::Timestamp;
 use crate::key_layout::{self, PAST};
 use crate::limits::PASSED_VERSIONS_MAX;
-use crate::reader::{Direction, Reader};
+use crate::reader::{Direction, ReadError, Reader};
 use crate::span::Span;
 use crate::version::Version;
 use bytes::Bytes;
@@ -99,5 +99,21 @@ impl<'a> ReplacedVersions<'a> {
             }
         }
         Ok(None)
+    }
+}
+
+impl Reader {
+    /// The commit that has written the value which a row has at a timestamp. `None`: it has none.
+    ///
+    /// # Errors
+    /// See [`ReadError`].
+    pub fn written_at(&self, key: &[u8], at: Timestamp) -> Result<Option<Timestamp>, ReadError> {
+        if self.get(key, at)?.is_none() {
+            return Ok(None);
+        }
+        Ok(match self.newest_at(key, at)? {
+            Some(newest) if newest.at <= at => Some(newest.at),
+            _ => self.replaced_version(key, at)?.map(|version| version.at),
+        })
     }
 }

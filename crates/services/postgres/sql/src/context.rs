@@ -122,8 +122,10 @@ pub(crate) struct Context {
     /// Microseconds since 2000-01-01 UTC.
     pub(crate) now: i64,
     pub(crate) clock: Option<Clock>,
-    /// What `txid_current()` returns: the start of the transaction, made unique in the session.
-    pub(crate) transaction_id: i64,
+    /// The start of the transaction, made unique in the session.
+    pub(crate) transaction_number: i64,
+    /// A statement has read the ids of open transactions, and the host does not know that yet.
+    pub(crate) has_read_ids: bool,
     /// The transaction runs at READ COMMITTED under this other name.
     pub(crate) is_read_uncommitted: bool,
     /// The custom settings that were ever changed, in lower case. Without a value, they are empty.
@@ -196,7 +198,8 @@ impl Context {
             query_text: Arc::default(),
             now: 0,
             clock: None,
-            transaction_id: 0,
+            transaction_number: 0,
+            has_read_ids: false,
             is_read_uncommitted: false,
             placeholders: LazySet::default(),
             sequences: Sequences::default(),

@@ -28,6 +28,7 @@ mod sort_key;
 mod standard;
 mod statistics;
 mod tools;
+mod transaction_ids;
 mod trigram;
 pub(crate) mod type_forms;
 mod uuid;
@@ -196,6 +197,7 @@ fn lists() -> Vec<&'static [Function]> {
         of_values(geometry::functions::OF_AREAS.as_flattened()),
         statistics::FUNCTIONS,
         log_position::FUNCTIONS,
+        transaction_ids::FUNCTIONS,
         standard::FUNCTIONS,
     ]
 }

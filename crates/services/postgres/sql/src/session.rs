@@ -332,7 +332,7 @@ impl Session {
     /// can get the same answers.
     pub fn prepare_retry(&mut self) {
         self.context.sequences.take_back();
-        self.context.transaction_id = 0;
+        self.context.transaction_number = 0;
         self.context.placeholders = self.placeholders_before.clone();
         self.context.statements.save_unnamed();
         self.context.locks.begin_retry();

@@ -15,6 +15,7 @@ mod large_commits;
 mod needs;
 mod placement;
 mod sequences;
+mod transaction_ids;
 mod waits;
 
 use crate::client::{Apart, Client, Length, Right, Turn};
@@ -39,7 +40,7 @@ use table_tasks::limits::SNAPSHOT_LIFE;
 use table_tasks::{
     ClusterSnapshot, LastWaitReason, LocalGroup, SnapshotUse, Tables, without_waiting,
 };
-use table_tasks::{Database, Groups};
+use table_tasks::{Database, Groups, HeldId};
 use tasks::SharedHost;
 use tasks::join::first_of;
 pub use waits::passed;
@@ -78,6 +79,8 @@ pub struct SessionRunner {
     /// Set if its client is connected to another node.
     guest: Option<guests::Guest>,
     placement: placement::Placement,
+    /// The id of the open transaction, with the session's own number for that transaction.
+    transaction_id: Option<(i64, HeldId)>,
 }
 
 /// The request that the session works on.
@@ -129,6 +132,7 @@ impl SessionRunner {
             running: Running::default(),
             guest: None,
             placement: placement::Placement::default(),
+            transaction_id: None,
         }
     }
 
@@ -273,6 +277,7 @@ impl SessionRunner {
             session.take_answered();
         }
         self.end_commits();
+        self.end_use_of_ids(&mut session).await;
         self.remember(client, (&session, &result), (again, now), ends_implicit);
         Ok(Answered { session, result })
     }

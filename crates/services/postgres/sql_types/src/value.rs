@@ -33,5 +33,6 @@ pub mod row_encoding;
 mod row_key;
 pub mod text_form;
 pub mod time_zone;
+pub mod transaction_snapshot;
 pub mod type_catalog;
 pub mod zoned_time;

@@ -507,6 +507,13 @@ impl RowSnapshot for ClusterSnapshot {
         Ok(keys)
     }
 
+    fn written_at(&self, key: &[u8]) -> Result<Option<Timestamp>, Unready> {
+        let snapshots = self.snapshots()?;
+        let written_at = |reader: &Reader| reader.written_at(key, self.moment_of(key, reader));
+        let route = snapshots.routes.of(key);
+        memory::uncounted(|| self.read(&snapshots, route, Some(Rows::One(key)), written_at))
+    }
+
     fn places(&self, span: &Span) -> Result<Vec<(Span, u32)>, Unready> {
         let pieces = self.snapshots()?.routes.cut(span).into_iter();
         Ok(pieces

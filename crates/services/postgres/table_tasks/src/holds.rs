@@ -144,6 +144,10 @@ impl Holds {
         self.limits.retention / HOLD_RENEWALS
     }
 
+    pub(crate) fn retention(&self) -> Duration {
+        self.limits.retention
+    }
+
     /// On a short disk, the stages that take the places may be waiting for the horizon. A hold
     /// would then keep them there for ever.
     pub(crate) fn note_crowded(&self, now: Monotonic) {

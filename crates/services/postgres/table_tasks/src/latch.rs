@@ -5,6 +5,7 @@ use std::future::poll_fn;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::task::{Poll, Waker};
 
+#[derive(Default)]
 pub(crate) struct Latch<T> {
     value: OnceLock<T>,
     waiting: Mutex<Vec<Waker>>,

@@ -32,6 +32,7 @@ mod stage_cleanup;
 mod staging;
 mod stamps;
 mod table_reservations;
+mod transaction_ids;
 mod waiting;
 
 pub use ::waiting::{WaitNotice, noticing_waits, without_waiting};
@@ -57,6 +58,7 @@ pub use sharding::balancer::{Families, Family, SpreadLimits};
 pub use sharding::shard_moves::NotMoved;
 pub use staging::{Staging, Unstaged};
 pub use topic_tasks::check_topic_name;
+pub use transaction_ids::HeldId;
 
 use self::effects::{notifications, relay};
 use self::locks::keepers;
@@ -110,6 +112,7 @@ pub struct Tables {
     sequence_calls: Mutex<BTreeMap<GroupId, sequences::Calls>>,
     undelivered: Undelivered,
     holds: holds::Holds,
+    transaction_ids: Mutex<transaction_ids::TransactionIds>,
 }
 
 /// A member that has all transactions that were acknowledged before it asked.
@@ -138,6 +141,7 @@ pub fn leader_tasks(
         vec![Box::pin(recovery::run(shared())), Box::pin(silent_groups::run(shared()))];
     if host.member() != NodeId(0) {
         tasks.push(Box::pin(holds::run(shared())));
+        tasks.push(Box::pin(transaction_ids::run(shared())));
         tasks.push(Box::pin(locks::free(shared())));
         tasks.push(Box::pin(keepers::run(shared())));
         tasks.push(Box::pin(notifications::remove(shared())));
@@ -201,6 +205,7 @@ impl Tables {
             sequence_calls: Mutex::default(),
             undelivered: Undelivered::default(),
             holds: holds::Holds::default(),
+            transaction_ids: Mutex::default(),
         }
     }
 

@@ -192,3 +192,7 @@ const _: () = assert!(COUNTER_WAIT.as_millis() < COUNTER_CALL.as_millis());
 const _: () = assert!(2 * PART_BYTES < replica::COMMAND_BYTES);
 const _: () = assert!(RESERVED_MAX.as_secs() < CLUSTER_TIMEOUT.as_secs());
 const _: () = assert!(SIGN_TIMEOUT.as_secs() < RESERVING_TIMEOUT.as_secs());
+/// The part of the retention time for which a transaction id lasts without a renewal: 15 seconds.
+pub(crate) const ID_LEASE_PART: u32 = 40;
+/// Renewals of a transaction id in that time. A shorter transaction logs none.
+pub(crate) const ID_RENEWALS: u32 = 5;

@@ -56,6 +56,8 @@ const MOVING: u8 = 2;
 /// locks have a zero there.
 const GUARD: u8 = b'g';
 const OUTBOX_TRACE: u8 = b'o';
+pub(crate) const OPEN_TRANSACTION: u8 = b'x';
+pub(crate) const RENEWAL: u8 = b'y';
 /// Transactions that write the same trace wait for each other, so there are many.
 const OUTBOX_TRACES: u64 = 1_024;
 
@@ -63,7 +65,7 @@ fn key_of(numbers: &[u32]) -> Bytes {
     numbers.iter().flat_map(|number| number.to_be_bytes()).collect()
 }
 
-fn bookkeeping_key(database: u32, rest: &[u8]) -> Bytes {
+pub(crate) fn bookkeeping_key(database: u32, rest: &[u8]) -> Bytes {
     [&DATABASE_PREFIX[..], &database.to_be_bytes(), rest].concat().into()
 }
 

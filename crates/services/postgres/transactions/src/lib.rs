@@ -32,6 +32,7 @@ pub mod spill;
 mod stamp_counter;
 mod tenant_split;
 mod transaction;
+mod transaction_id;
 mod two_phase_commit;
 mod wait_graph;
 
@@ -73,5 +74,6 @@ pub use transaction::{
     Check, CursorSnapshot, KeySet, OUTBOX_STORAGES, ReadAhead, ReadMark, RowSorter, Savepoint,
     SortedBatch, Transaction,
 };
+pub use transaction_id::{OpenIds, OpenRow, TransactionId};
 pub use two_phase_commit::{TwoPhaseCommit, Verdict};
 pub use wait_graph::{WaitGraph, WaitingSession};

@@ -96,6 +96,11 @@ pub trait RowSnapshot: Send + Sync {
         Err(Unready::Failed("this view cannot list the pieces of rows".to_owned()))
     }
 
+    /// The commit that has written a row's value. `None` if the row does not exist.
+    fn written_at(&self, _key: &[u8]) -> Result<Option<Timestamp>, Unready> {
+        Err(Unready::Failed("this view has no timestamps of rows".to_owned()))
+    }
+
     /// Cuts a span where its rows change groups, with the number of each group.
     fn places(&self, span: &Span) -> Result<Vec<(Span, u32)>, Unready>;
 

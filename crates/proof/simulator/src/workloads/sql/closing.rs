@@ -42,7 +42,7 @@ struct Closing {
 struct Progress {
     /// The next one is the last.
     migrations: Vec<Migration>,
-    /// Members that were not audited yet, and one each for changefeeds and the tenant.
+    /// Members that were not audited yet, and one each for changefeeds, the tenant and events.
     audits: usize,
     /// Of a migration or an audit.
     last_failure: String,
@@ -116,6 +116,11 @@ fn begin(world: &mut World) {
         closing.progress().audits += 1;
         let judge = visitor(world, slot, 3);
         world.begin_background(slot, Box::pin(closing.clone().audit(judge, Work::AuditTenant)));
+    }
+    if world.swarm.features.contains(&Feature::TRANSACTION_IDS) {
+        closing.progress().audits += 1;
+        let judge = visitor(world, slot, 4);
+        world.begin_background(slot, Box::pin(closing.clone().audit(judge, Work::JudgeEvents)));
     }
     *world.workloads.of() = Some(closing);
 }

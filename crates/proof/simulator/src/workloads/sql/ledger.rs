@@ -3,6 +3,7 @@
 //! Invariant: a row is `Unknown` before the statement is sent that can commit a change of its fate.
 //! Clients note that from within their tasks, which can end at any wait.
 
+use super::events::Events;
 use super::feeds::FeedLedger;
 use super::homes::Tenant;
 use super::periods::Periods;
@@ -41,6 +42,7 @@ pub(super) struct Ledger {
     pub(super) feeds: FeedLedger,
     pub(super) sequence: SequenceLedger,
     pub(super) probes: Probes,
+    pub(super) events: Events,
     pub(super) periods: Periods,
     pub(super) tenant: Tenant,
     pub(super) tallies: Tallies,

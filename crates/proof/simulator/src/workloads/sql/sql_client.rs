@@ -3,6 +3,7 @@
 use super::audits::audit;
 use super::connection::{Connection, MAIN, Member};
 use super::contention::{Contention, Step};
+use super::events::{follow_events, judge_events, write_event};
 use super::feed_judge::judge_feeds;
 use super::feeds::{create_items, manage_feeds, write_items};
 use super::handover::Handover;
@@ -63,6 +64,8 @@ pub(super) enum Role {
     TenantVisitor,
     TenantMover,
     TallyClient,
+    EventWriter,
+    EventFollower,
 }
 
 /// One transaction.
@@ -90,6 +93,9 @@ pub(super) enum Work {
     CreateSplit,
     MoveTenants,
     Tally,
+    WriteEvent,
+    FollowEvents,
+    JudgeEvents,
 }
 
 /// A client within its member.
@@ -137,6 +143,8 @@ impl Client for SqlClient {
             Role::TenantVisitor => Work::Visit { has_feeds: false },
             Role::TenantMover => Work::MoveTenants,
             Role::TallyClient => Work::Tally,
+            Role::EventWriter => Work::WriteEvent,
+            Role::EventFollower => Work::FollowEvents,
         };
         let call = SqlCall { work, rng: Seed(self.rng.bits()).stream("transaction", 0) };
         Request { group: GroupId::CONSISTENT_CORE, caller: None, action: Action::call(call) }
@@ -160,7 +168,7 @@ impl Client for SqlClient {
             Role::TallyClient => 30 * MILLISECOND,
             Role::FeedManager => 900 * MILLISECOND,
             Role::Writer | Role::Prober | Role::Poster | Role::SlowPoster => 150 * MILLISECOND,
-            Role::Closer => 300 * MILLISECOND,
+            Role::Closer | Role::EventWriter | Role::EventFollower => 300 * MILLISECOND,
             Role::Auditor => 700 * MILLISECOND,
             Role::TenantMover => 2_000 * MILLISECOND,
             Role::Migrator | Role::Mover | Role::DatabaseMover => 1_500 * MILLISECOND,
@@ -192,6 +200,8 @@ impl Call for SqlCall {
                 | Work::Visit { .. }
                 | Work::MoveTenants
                 | Work::Tally
+                | Work::WriteEvent
+                | Work::FollowEvents
         );
         if is_new && !world.is_level_used() {
             work = Work::Write;
@@ -294,6 +304,9 @@ impl Visitor {
             Work::CreateSplit => create_split(connection, ledger).await,
             Work::MoveTenants => move_tenants(connection, ledger, rng).await,
             Work::Tally => tally(connection, ledger, rng).await,
+            Work::WriteEvent => write_event(connection, ledger, rng).await,
+            Work::FollowEvents => follow_events(connection, ledger).await,
+            Work::JudgeEvents => judge_events(connection, ledger).await,
         }
     }
 

@@ -16,6 +16,7 @@ mod sessions;
 mod shards;
 mod statistics;
 mod stops;
+mod transaction_ids;
 mod waits;
 
 use memory::CountingAllocator;

@@ -62,7 +62,16 @@ fn wraps_into(value: &Typed, other: u32) -> bool {
 }
 
 pub(super) fn has_order(kind: &DataType) -> bool {
-    !matches!(kind.oid, oid::JSON | oid::JSONPATH | oid::POINT | oid::LQUERY | oid::LTXTQUERY)
+    !matches!(
+        kind.oid,
+        oid::JSON
+            | oid::JSONPATH
+            | oid::PG_SNAPSHOT
+            | oid::TXID_SNAPSHOT
+            | oid::POINT
+            | oid::LQUERY
+            | oid::LTXTQUERY
+    )
 }
 
 /// The operators of LIKE and of regular expressions.

@@ -247,6 +247,10 @@ impl RowSnapshot for SessionSnapshot {
         }
     }
 
+    fn written_at(&self, key: &[u8]) -> Result<Option<Timestamp>, Unready> {
+        self.shared.written_at(key)
+    }
+
     fn places(&self, span: &Span) -> Result<Vec<(Span, u32)>, Unready> {
         match is_key(&span.start) {
             true => Ok(vec![(span.clone(), 0)]),

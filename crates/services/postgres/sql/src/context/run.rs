@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use sql_rows::Timestamp;
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::DataType;
 use sql_types::value::datum::{Datum, Row};
@@ -37,6 +38,8 @@ pub(crate) struct Run {
     pub(crate) scalars: LazyMap<usize, Datum>,
     /// The catalog tables that it has scanned whole, with their rows from the second scan on.
     pub(crate) system_rows: LazyMap<u32, Option<Arc<[Row]>>>,
+    /// The last result of `pg_current_snapshot()`, with the timestamp that it was read at.
+    pub(crate) open_ids: Option<(Timestamp, Datum)>,
     pub(crate) lists: Lists,
     pub(crate) lookups: Lookups,
     pub(crate) grants: GrantLog,

@@ -92,6 +92,10 @@ impl RowSnapshot for SettlingSnapshot {
         self.read(|rows| rows.piece_keys(span, limit))
     }
 
+    fn written_at(&self, key: &[u8]) -> Read<Option<Timestamp>> {
+        self.read(|rows| rows.written_at(key))
+    }
+
     fn places(&self, span: &Span) -> Read<Vec<(Span, u32)>> {
         self.read(|rows| rows.places(span))
     }

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use sql_rows::Timestamp;
-use sql_transactions::{Check, RowSnapshot, Transaction};
+use sql_transactions::{Check, RowSnapshot, Transaction, TransactionId};
+use sql_types::error::Error;
 
 use super::Context;
 use super::dependencies::CommitDependencies;
@@ -62,6 +63,8 @@ pub(crate) struct TransactionState {
     pub(crate) destructive: Vec<String>,
     /// Descriptions of its statements for the audit log.
     pub(crate) administrative: Vec<String>,
+    /// What the host has answered when it was asked for an id.
+    pub(crate) id: Option<Result<TransactionId, Box<Error>>>,
     /// Others may import one of its snapshots.
     pub(crate) has_exported: bool,
     /// The host has staged its bulk.
@@ -146,6 +149,7 @@ impl Context {
         let state = &self.transaction;
         state.isolation != Isolation::ReadCommitted
             || state.has_exported
+            || state.id.is_some()
             || self.locks.holds_any()
             || !state.cursors.is_empty()
             || state.rows.as_ref().is_some_and(|rows| rows.has_writes() || rows.has_checked_reads())

@@ -16,7 +16,7 @@ use sql_syntax::visit::{self, Flow};
 use sql_types::error::{Error, SqlState, state};
 use sql_types::value::data_type::oid::RECORD;
 use sql_types::value::data_type::{
-    DataType, builtin, display_name, element_of, is_integer, relation_of_rows,
+    DataType, builtin, display_name, element_of, is_integer, oid, relation_of_rows,
 };
 
 use super::constraints::{self, Table};
@@ -259,7 +259,10 @@ pub(super) fn refuse_unstorable(
         return refuse(state::INVALID_TABLE_DEFINITION, message);
     }
     let kind = element_of(data_type.oid).unwrap_or(data_type.oid);
-    if kind == sql_types::value::data_type::oid::PG_LSN {
+    if matches!(kind, oid::PG_SNAPSHOT | oid::TXID_SNAPSHOT) {
+        return super::require_level_8(context, "a column with a snapshot");
+    }
+    if kind == oid::PG_LSN {
         return super::require_level_7(context, "a column of the type pg_lsn");
     }
     if relation_of_rows(kind).is_some() {

@@ -186,6 +186,9 @@ fn declared_type(context: &mut Context, name: &TypeName) -> Result<(DataType, Op
     if matches!(data_type.oid, oid::ANYCOMPATIBLE | oid::ANYCOMPATIBLEARRAY | oid::PG_LSN) {
         super::require_level_7(context, &format!("the type {}", display_name(data_type)))?;
     }
+    if matches!(data_type.oid, oid::PG_SNAPSHOT | oid::TXID_SNAPSHOT) {
+        super::require_level_8(context, &format!("the type {}", display_name(data_type)))?;
+    }
     super::require_stored(context, domain)?;
     let is_stored = domain.is_some() && context.transaction()?.feature_level() >= DOMAINS_LEVEL;
     Ok((data_type, domain.filter(|_| is_stored)))

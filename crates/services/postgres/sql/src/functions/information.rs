@@ -159,7 +159,6 @@ pub(super) static FUNCTIONS: &[Function] = &[
         Ok(Datum::Int(i64::try_from(c.programs.triggers()).unwrap_or(i64::MAX)))
     })
     .volatile(),
-    function("txid_current", &[], INT8, |c, _, _| Ok(Datum::Int(c.transaction_id))).stable(),
     function("gen_random_uuid", &[], UUID, random_uuid).volatile(),
     function("uuid_in", &[CSTRING], UUID, |c, a, s| {
         Ok(sql_types::value::text_form::input(a[0].as_text(), s.result, &c.forms())?)

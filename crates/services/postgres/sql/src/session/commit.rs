@@ -4,7 +4,7 @@
 //! does it look at the catalog again, so it depends on the catalog's root for a moment only.
 
 use sql_rows::Commit;
-use sql_transactions::Phase;
+use sql_transactions::{Phase, TransactionId};
 use sql_types::error::{Error, state};
 
 use super::Session;
@@ -18,6 +18,16 @@ impl Session {
     /// Whether the last [`Need::Commit`] is the rest of a transaction whose bulk is staged.
     pub fn commits_stage(&self) -> bool {
         self.context.transaction.is_staged
+    }
+
+    /// The id of the open transaction, if it has asked for one. The host adds it to the commit.
+    pub fn transaction_id(&self) -> Option<TransactionId> {
+        self.context.transaction.id.as_ref()?.as_ref().ok().copied()
+    }
+
+    /// Whether a statement has read the ids of open transactions since the last call.
+    pub fn take_read_of_ids(&mut self) -> bool {
+        std::mem::take(&mut self.context.has_read_ids)
     }
 
     /// Describes what the last [`Need::Commit`] drops or empties.

@@ -68,7 +68,7 @@ impl Session {
         let block = self.block.get_or_insert_with(|| {
             context.transaction.start = context.now;
             // The transactions of one script have the same start.
-            context.transaction_id = context.now.max(context.transaction_id + 1);
+            context.transaction_number = context.now.max(context.transaction_number + 1);
             context.is_read_uncommitted = context.settings.default_read_uncommitted;
             self.placeholders_before = context.placeholders.clone();
             context.sequences.begin_transaction();

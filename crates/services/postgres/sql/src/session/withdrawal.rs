@@ -85,6 +85,7 @@ impl Session {
             && portal.is_begun()
             && !(portal.committed || self.committing || block.failed)
             && self.autonomous.is_none()
+            && self.context.transaction.id.is_none()
             && self.context.portals.keys().all(|other| other.is_empty() || other == name)
             && !self.context.locks.holds_advisory()
             && self.context.listen_changes() == 0
@@ -139,7 +140,7 @@ impl Session {
             read_only: context.transaction.read_only,
             has_queried: block.earlier == Earlier::Queries,
             start: context.transaction.start,
-            transaction_id: context.transaction_id,
+            transaction_id: context.transaction_number,
             settings: is_changed.then(|| [&context.settings, &block.lasting_settings].map(saved)),
         })
     }
@@ -159,7 +160,8 @@ impl Session {
             self.steps.clear();
         }
         let context = &mut self.context;
-        (context.transaction.start, context.transaction_id) = (saved.start, saved.transaction_id);
+        (context.transaction.start, context.transaction_number) =
+            (saved.start, saved.transaction_id);
         context.transaction.isolation = saved.isolation;
         context.transaction.read_only = saved.read_only;
         context.is_read_uncommitted = saved.is_read_uncommitted;

@@ -33,6 +33,9 @@ pub enum Need {
     /// Ask the counters of sequences, and answer with [`Answer::Sequences`]. If the host sends none
     /// of the requests, the session uses the sequences' rows.
     Sequences(Vec<SequenceRequest>),
+    /// Give the transaction its id, and answer with [`Answer::TransactionId`]. A replay of the
+    /// transaction asks with the same number, and gets the same id.
+    TransactionId(i64),
     /// Resolve what has blocked the last read. The snapshot has recorded it. If that fails, answer
     /// with a snapshot whose reads fail.
     Settle,
@@ -88,6 +91,7 @@ pub enum Need {
 /// What the host has found for a [`Need`].
 pub enum Answer {
     Done,
+    TransactionId(Result<sql_transactions::TransactionId, Box<Error>>),
     /// It has at least what was committed when it was asked for.
     Snapshot(Arc<dyn RowSnapshot>),
     /// One of any age, whose reads may fail, if the session

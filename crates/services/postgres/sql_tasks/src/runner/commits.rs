@@ -169,6 +169,7 @@ impl SessionRunner {
         self.count_commit();
         let is_staged = session.commits_stage();
         self.trace_outbox(&mut commit, is_staged);
+        session.transaction_id().inspect(|id| id.add_to(&mut commit));
         let ready = self.order_commit(&mut commit, is_staged).await;
         if let Err(why) = ready.and(self.check_gateway().await) {
             let refused = table_answers::outcome(Ending::Refused(Refused::Because(why)));
@@ -186,6 +187,10 @@ impl SessionRunner {
         if matches!(&outcome, Outcome::Refused(error) if error.code == state::SNAPSHOT_TOO_OLD) {
             Box::pin(self.advance_home()).await;
         }
+        let outcome = match session.transaction_id() {
+            Some(_) => Box::pin(self.after_commit_with_id(outcome)).await,
+            None => outcome,
+        };
         self.after_transaction(client, session, outcome).await
     }
 

@@ -50,6 +50,7 @@ impl SessionRunner {
             (Need::NextTransaction, _) => {
                 self.history.spoil();
                 self.end_commits();
+                self.end_use_of_ids(session).await;
                 // A loop of empty transactions waits for nothing else.
                 self.running.thread = Some(Length::Long);
                 return Box::pin(self.pass_on(client)).await;
@@ -78,6 +79,7 @@ impl SessionRunner {
             Need::Snapshot
                 | Need::AutonomousSnapshot
                 | Need::Sequences(_)
+                | Need::TransactionId(_)
                 | Need::WaitingThread
                 | Need::Memory
         );
@@ -110,6 +112,9 @@ impl SessionRunner {
                 return Ok(Answer::Outcome(sent.await));
             }
             Need::Sequences(asked) => return Ok(self.count(client, &asked).await),
+            Need::TransactionId(transaction) => {
+                return Ok(Box::pin(self.transaction_id(transaction)).await);
+            }
             Need::Statistics(request) => {
                 let others = Box::pin(client.ask_other_nodes(&request)).await;
                 return Ok(Answer::Statistics(request, others));

@@ -11,6 +11,7 @@ use super::json::Json;
 use super::numeric::Numeric;
 use super::range;
 use super::text_form::{Forms, to_text};
+use super::transaction_snapshot::TransactionSnapshot;
 use super::zoned_time::ZonedTime;
 use crate::error::{Error, state};
 use crate::geometry::{self, is_geometric};
@@ -36,7 +37,10 @@ pub fn write(value: &Datum, data_type: DataType, forms: &Forms<'_>, out: &mut Ve
             out.extend(i32::MIN.to_be_bytes())
         }
         (Datum::Int(value), oid::INT2) => out.extend_from_slice(&(*value as i16).to_be_bytes()),
-        (Datum::Int(value), oid::INT8 | oid::TIME | oid::TIMESTAMP | oid::TIMESTAMPTZ | 5069) => {
+        (
+            Datum::Int(value),
+            oid::INT8 | oid::TIME | oid::TIMESTAMP | oid::TIMESTAMPTZ | oid::XID8,
+        ) => {
             out.extend_from_slice(&value.to_be_bytes());
         }
         (Datum::Int(_), other) if forms.catalog.is_enum(other) => {
@@ -54,6 +58,9 @@ pub fn write(value: &Datum, data_type: DataType, forms: &Forms<'_>, out: &mut Ve
         (Datum::Bytes(bytes), oid::TSVECTOR) => crate::search::vector::write_binary(bytes, out),
         (Datum::Bytes(bytes), oid::TSQUERY) => crate::search::query::write_binary(bytes, out),
         (_, oid::VECTOR | oid::HALFVEC) => vector::write_binary(value, data_type.oid, out),
+        (_, oid::PG_SNAPSHOT | oid::TXID_SNAPSHOT) => {
+            TransactionSnapshot::of(value).write_binary(out)
+        }
         (_, oid::JSONPATH | oid::LTREE | oid::LQUERY | oid::LTXTQUERY) => {
             out.push(1);
             super::text_form::output(value, data_type, forms, out);
@@ -167,6 +174,12 @@ fn read_value(bytes: &[u8], data_type: DataType, forms: &Forms<'_>) -> Result<Da
         oid::DATE if bytes == i32::MIN.to_be_bytes() => Datum::Int(-INFINITE_DATE),
         oid::INT4 | oid::DATE => {
             Datum::Int(i64::from(i32::from_be_bytes(fixed(bytes).ok_or_else(bad)?)))
+        }
+        oid::XID8 => Datum::Int(
+            i64::try_from(u64::from_be_bytes(fixed(bytes).ok_or_else(bad)?)).map_err(|_| bad())?,
+        ),
+        oid::PG_SNAPSHOT | oid::TXID_SNAPSHOT => {
+            TransactionSnapshot::read_binary(bytes).ok_or_else(bad)?.to_value()
         }
         oid::INT8 | oid::TIME | oid::TIMESTAMP | oid::TIMESTAMPTZ => {
             Datum::Int(i64::from_be_bytes(fixed(bytes).ok_or_else(bad)?))

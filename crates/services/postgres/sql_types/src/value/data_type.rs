@@ -72,6 +72,9 @@ pub mod oid {
     pub const REGCONFIG: u32 = 3734;
     pub const ANYCOMPATIBLE: u32 = 5077;
     pub const ANYCOMPATIBLEARRAY: u32 = 5078;
+    pub const TXID_SNAPSHOT: u32 = 2970;
+    pub const PG_SNAPSHOT: u32 = 5038;
+    pub const XID8: u32 = 5069;
     pub const PG_LSN: u32 = 3220;
     pub const REGDICTIONARY: u32 = 3769;
     pub const JSONB: u32 = 3802;

@@ -18,6 +18,7 @@ use super::network;
 use super::numeric::Numeric;
 use super::range;
 use super::time_zone::Zone;
+use super::transaction_snapshot::TransactionSnapshot;
 use super::type_catalog::{RoleNames, TypeCatalog};
 use super::zoned_time::ZonedTime;
 use crate::error::{Error, state};
@@ -91,9 +92,9 @@ pub fn input(text: &str, data_type: DataType, forms: &Forms<'_>) -> Result<Datum
     let value = match data_type.oid {
         oid::BOOL => Datum::Bool(read_bool(text).ok_or_else(invalid)?),
         oid::INT2 | oid::INT4 | oid::INT8 => return read_integer(text, data_type),
-        oid::OID | oid::XID | 29 | 5069 => {
+        oid::OID | oid::XID | 29 | oid::XID8 => {
             let number: i128 = text.trim().parse().map_err(|_| invalid())?;
-            let largest = if data_type.oid == 5069 { i64::MAX } else { 0xffff_ffff };
+            let largest = if data_type.oid == oid::XID8 { i64::MAX } else { 0xffff_ffff };
             let number = i64::try_from(number).ok();
             let number = number.filter(|number| (i64::from(i32::MIN)..=largest).contains(number));
             let number = number.ok_or_else(|| out_of_range(text, data_type))?;
@@ -103,6 +104,9 @@ pub fn input(text: &str, data_type: DataType, forms: &Forms<'_>) -> Result<Datum
         oid::NUMERIC => Datum::numeric(Numeric::parse(text).ok_or_else(invalid)??),
         oid::BYTEA => Datum::Bytes(read_bytea(text)?.into()),
         oid::UUID => Datum::Bytes(read_uuid(text).ok_or_else(invalid)?.into()),
+        oid::PG_SNAPSHOT | oid::TXID_SNAPSHOT => TransactionSnapshot::parse(text)
+            .ok_or_else(|| invalid_text(DataType::plain(oid::PG_SNAPSHOT), text))?
+            .to_value(),
         oid::PG_LSN => log_position::read_text(text).ok_or_else(invalid)?,
         oid::TID => super::row_key::read_text(text).ok_or_else(invalid)?,
         oid::INET | oid::CIDR => network::read_text(text, data_type)?,

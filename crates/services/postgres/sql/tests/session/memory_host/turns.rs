@@ -160,6 +160,13 @@ impl Client {
                 self.commit(super::with_bulk(*commit, bulk))
             }
             Need::AutonomousCommit { commit, .. } => self.commit(*commit),
+            // Its row stays open. The face's tests and the simulator cover the ends of ids.
+            Need::TransactionId(name) => {
+                let row = sql_transactions::OpenRow { database: 0, name: name as u128 };
+                let opened = self.store.lock().unwrap().commit(row.opening());
+                let sql::Outcome::Committed(at) = opened else { unreachable!("it reads nothing") };
+                Answer::TransactionId(Ok(sql_transactions::TransactionId { row, at }))
+            }
             Need::Stage(bulk) => {
                 let staged = self.while_staging.take().map_or(Ok(()), |meanwhile| meanwhile());
                 self.ingested += super::ingested_keys(&bulk);
