@@ -36,6 +36,13 @@ impl Context {
         Ok(self.known_catalog.clone())
     }
 
+    /// Fails if the host has got no snapshot. What stands in for one has no true timestamp or
+    /// feature level, and only its reads say so.
+    pub(crate) fn check_snapshot(&mut self) -> Result<()> {
+        let root = catalog::root_key(self.known_catalog.database);
+        Ok(self.transaction()?.snapshot().get(&root).map(drop)?)
+    }
+
     /// Binds a stored expression of a table in the same way for all sessions, which share the
     /// result. `None` if the expression is wrong.
     pub(crate) fn bind_for_all<T>(

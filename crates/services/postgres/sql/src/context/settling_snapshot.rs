@@ -68,6 +68,10 @@ impl RowSnapshot for SettlingSnapshot {
         self.read(|rows| rows.get(key))
     }
 
+    fn get_sorted(&self, keys: &[&[u8]], bytes_max: usize) -> Read<PackedRows> {
+        self.read(|rows| rows.get_sorted(keys, bytes_max))
+    }
+
     fn scan(&self, span: &Span, direction: Direction, limit: usize) -> Read<Vec<Row>> {
         self.read(|rows| rows.scan(span, direction, limit))
     }

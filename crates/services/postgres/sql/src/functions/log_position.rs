@@ -37,6 +37,7 @@ fn segments() -> Datum {
 
 fn current(context: &mut Context, _: &[Datum], _: &Signature) -> Result<Datum> {
     context.require_wide()?;
+    context.check_snapshot()?;
     Ok(of_number(context.transaction()?.timestamp().0))
 }
 

@@ -34,7 +34,12 @@ pub(super) static FUNCTIONS: &[Function] = &[
 ];
 
 fn has_ids(context: &mut Context) -> Result<bool> {
-    Ok(context.transaction()?.feature_level() >= TRANSACTION_IDS_LEVEL)
+    if context.transaction.id.is_some()
+        || context.transaction()?.feature_level() >= TRANSACTION_IDS_LEVEL
+    {
+        return Ok(true);
+    }
+    context.check_snapshot().map(|()| false)
 }
 
 fn require_ids(context: &mut Context) -> Result<()> {
