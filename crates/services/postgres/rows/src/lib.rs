@@ -46,6 +46,7 @@ mod row_counts;
 mod row_machine;
 mod shards;
 mod snapshot;
+mod sorted_gets;
 mod span;
 mod staged_key;
 mod stages;

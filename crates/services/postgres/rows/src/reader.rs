@@ -563,7 +563,7 @@ impl Reader {
         self.with_unfolded(storage, count.map_err(|_| self.view.corrupt("a count of rows"))?)
     }
 
-    fn check(&self, at: Timestamp) -> Result<(), ReadError> {
+    pub(crate) fn check(&self, at: Timestamp) -> Result<(), ReadError> {
         if at > self.main.clock && !planted(Bug::GroupsReadBehind) {
             return Err(ReadError::Behind);
         }

@@ -432,6 +432,24 @@ impl ClusterSnapshot {
         self.read(&snapshots, route, Some(Rows::One(key)), get)
     }
 
+    fn find_sorted(&self, keys: &[&[u8]], bytes_max: usize) -> Result<PackedRows, Unready> {
+        let (snapshots, mut rows) = (self.snapshots()?, PackedRows::default());
+        let Some((first, last)) = keys.first().zip(keys.last()) else { return Ok(rows) };
+        let [start, last] = [first, last].map(|key| Bytes::copy_from_slice(key));
+        let mut rest = keys;
+        for (piece, route) in snapshots.routes.cut(&Span { start, end: Span::key(&last).end }) {
+            let own;
+            (own, rest) = rest.split_at(rest.partition_point(|key| **key < piece.end[..]));
+            let Some(first) = own.first() else { continue };
+            let (Route::In(group) | Route::MovingTo(group)) = route;
+            own.iter().try_for_each(|key| self.check_home(key, group))?;
+            let left = bytes_max.saturating_sub(rows.bytes());
+            let get = |reader: &Reader| reader.get_sorted(own, left, self.moment_of(first, reader));
+            rows.append(self.read(&snapshots, route, Some(Rows::One(first)), get)?);
+        }
+        Ok(rows)
+    }
+
     fn find_all(
         &self,
         span: &Span,
@@ -480,6 +498,10 @@ impl RowSnapshot for ClusterSnapshot {
 
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Unready> {
         self.own(|| self.find(key), |_| 1, |value| value.as_deref().map(Bytes::copy_from_slice))
+    }
+
+    fn get_sorted(&self, keys: &[&[u8]], bytes_max: usize) -> Result<PackedRows, Unready> {
+        self.own(|| self.find_sorted(keys, bytes_max), PackedRows::len, PackedRows::clone)
     }
 
     fn scan(&self, span: &Span, direction: Direction, limit: usize) -> Result<Vec<Row>, Unready> {

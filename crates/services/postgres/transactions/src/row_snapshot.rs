@@ -58,6 +58,18 @@ pub trait RowSnapshot: Send + Sync {
 
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Unready>;
 
+    /// The rows with these ascending keys of one storage. It may end once they have `bytes_max`.
+    fn get_sorted(&self, keys: &[&[u8]], bytes_max: usize) -> Result<PackedRows, Unready> {
+        let mut rows = PackedRows::default();
+        for key in keys {
+            if rows.bytes() >= bytes_max {
+                break;
+            }
+            self.get(key)?.inspect(|value| rows.push(key, value));
+        }
+        Ok(rows)
+    }
+
     /// The first `limit` rows of `span` in this direction. Fewer mean that there are no more.
     /// Pieces (`sql_rows::is_piece`) are no rows: only [`RowSnapshot::get`] reads them.
     fn scan(&self, span: &Span, direction: Direction, limit: usize) -> Result<Vec<Row>, Unready>;

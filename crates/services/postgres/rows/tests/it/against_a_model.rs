@@ -96,6 +96,8 @@ impl Model {
             );
             let last = expected.rev().take(2).collect::<Vec<_>>();
             assert_eq!(rows(Direction::Descending, 2), last);
+            let sorted = reader.get_sorted(&KEYS.map(str::as_bytes), usize::MAX, Timestamp(at));
+            assert_eq!(sorted.map(|rows| rows.into_rows()), Ok(rows(Direction::Ascending, 9)));
             for key in KEYS.map(key) {
                 assert_eq!(reader.get(&key, Timestamp(at)), Ok(state.get(&key).cloned()));
             }

@@ -223,6 +223,15 @@ impl RowSnapshot for SessionSnapshot {
         }
     }
 
+    fn get_sorted(&self, keys: &[&[u8]], bytes_max: usize) -> Result<PackedRows, Unready> {
+        if !keys.first().is_some_and(|key| is_key(key)) {
+            return self.shared.get_sorted(keys, bytes_max);
+        }
+        // The session has these rows in memory anyway.
+        let rows = keys.iter().filter_map(|key| self.rows.get_key_value(*key));
+        Ok(Vec::from_iter(rows.map(|(key, value)| (key.clone(), value.clone()))).into())
+    }
+
     fn scan(&self, span: &Span, direction: Direction, limit: usize) -> Result<Vec<Row>, Unready> {
         if !is_key(&span.start) {
             return self.shared.scan(span, direction, limit);

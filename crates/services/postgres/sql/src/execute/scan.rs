@@ -48,6 +48,8 @@ use crate::system_tables::{self, Wanted};
 /// Rows that one read fetches. It grows, so that few rows cost little and a whole table few reads.
 const FIRST_CHUNK: usize = 16;
 const LARGEST_CHUNK: usize = 1024;
+/// The same for index entries whose rows are fetched in sorted batches.
+const LARGEST_BATCH: usize = 4096;
 /// The first chunk under a LIMIT, at most: the size of the rows is not known yet.
 const LARGEST_FIRST_CHUNK: usize = 32;
 
@@ -324,7 +326,9 @@ impl TableScan {
                     Direction::Ascending => Span { start: Span::key(&last).end, ..span },
                     Direction::Descending => Span { end: last, ..span },
                 });
-                self.chunk = next_chunk(self.chunk, &found, context);
+                let is_batch = self.neighbours.gains_by_larger_batches();
+                let largest = if is_batch { LARGEST_BATCH } else { LARGEST_CHUNK };
+                self.chunk = next_chunk_up_to(largest, self.chunk, &found, context);
             }
             self.ready = Fetched::Chunk(self.filtered(found, context)?);
             return Ok(true);
@@ -484,9 +488,13 @@ fn first_chunk(demand: Demand) -> usize {
 
 /// How many rows to read after these: fewer if they are large.
 fn next_chunk(chunk: usize, found: &PackedRows, context: &Context) -> usize {
+    next_chunk_up_to(LARGEST_CHUNK, chunk, found, context)
+}
+
+fn next_chunk_up_to(largest: usize, chunk: usize, found: &PackedRows, context: &Context) -> usize {
     let bytes = CHUNK_BYTES.min(context.operator_floor());
     let each = 1 + found.bytes() / found.len().max(1);
-    (chunk * 4).min(LARGEST_CHUNK).min((bytes / each).max(1))
+    (chunk * 4).min(largest).min((bytes / each).max(1))
 }
 
 /// The key of a row that an index entry names.

@@ -24,9 +24,12 @@ pub struct ReadAhead {
 enum Rows {
     /// Ascending.
     OfSpan(Vec<Row>),
-    /// In the order of the gets that are expected. `None` is a row that is missing or was not read.
-    OfKeys(VecDeque<(Bytes, Option<Bytes>)>),
+    /// In the order of the gets that are expected.
+    OfKeys(VecDeque<Expected>),
 }
+
+/// A key, and its row unless that is missing or was not read.
+type Expected = (Bytes, Option<Bytes>);
 
 impl ReadAhead {
     /// How many rows it has.
@@ -54,7 +57,7 @@ impl Rows {
 }
 
 /// The positions of keys of one storage, in the order of the keys.
-fn ascending(keys: &[Bytes]) -> impl Iterator<Item = usize> + use<> {
+fn ascending(keys: &[Bytes]) -> Vec<usize> {
     // Most keys differ in their first bytes, and numbers compare without a look at the keys.
     let beginning = |key: &Bytes| {
         let (mut bytes, own) = ([0; 8], key.get(STORAGE_BYTES..).unwrap_or_default());
@@ -65,7 +68,7 @@ fn ascending(keys: &[Bytes]) -> impl Iterator<Item = usize> + use<> {
     order.sort_unstable_by(|one, other| {
         one.0.cmp(&other.0).then_with(|| keys[one.1].cmp(&keys[other.1]))
     });
-    order.into_iter().map(|(_, position)| position)
+    order.into_iter().map(|(_, position)| position).collect()
 }
 
 impl Transaction {
@@ -77,18 +80,17 @@ impl Transaction {
     }
 
     /// The committed rows of one storage, for gets in the order of these keys. It reads them in
-    /// ascending order, and ends once they have `bytes_max`, or before a row that cannot be read now.
+    /// ascending order until they have `bytes_max`. It has none if some cannot be read now.
     pub fn read_keys_ahead(&self, keys: Vec<Bytes>, bytes_max: usize) -> ReadAhead {
-        let (order, mut bytes) = (ascending(&keys), 0);
+        let is_new = |key: &Bytes| self.new_storages.binary_search(&storage_of(key)).is_ok();
+        let order = if keys.first().is_some_and(is_new) { Vec::new() } else { ascending(&keys) };
+        let sorted = Vec::from_iter(order.iter().map(|position| &keys[*position][..]));
+        let found = self.snapshot.get_sorted(&sorted, bytes_max).unwrap_or_default();
+        let mut found = found.into_rows().into_iter().peekable();
         let mut rows = VecDeque::from_iter(keys.into_iter().map(|key| (key, None)));
         for position in order {
             let (key, value) = &mut rows[position];
-            if bytes >= bytes_max || self.new_storages.binary_search(&storage_of(key)).is_ok() {
-                break;
-            }
-            let Ok(found) = self.snapshot.get(key) else { break };
-            bytes += key.len() + found.as_ref().map_or(0, Bytes::len);
-            *value = found;
+            *value = found.next_if(|(known, _)| known == key).map(|(_, value)| value);
         }
         ReadAhead { snapshot: Arc::downgrade(&self.snapshot), rows: Rows::OfKeys(rows) }
     }

@@ -6,6 +6,7 @@
 //! comes later if it fails. Rows are still taken by gets, so results, their order, fuel and the
 //! reads that a commit checks are the same either way (`sql_transactions::ReadAhead`).
 
+use bytes::Bytes;
 use mutants::Threshold;
 use sql_rows::Span;
 use sql_transactions::ReadAhead;
@@ -41,6 +42,7 @@ pub(super) struct Neighbours {
     entries: usize,
     ascending: usize,
     ahead: Option<ReadAhead>,
+    has_batches: bool,
     /// Entries that it has yet to serve.
     left: usize,
     /// Entries of the last scan, if that found all their rows.
@@ -88,6 +90,12 @@ impl Neighbours {
         Ok(())
     }
 
+    /// Whether all rows are wanted, and have come in sorted batches. Larger ones then find more of
+    /// their rows in the same blocks.
+    pub(super) fn gains_by_larger_batches(&self) -> bool {
+        self.wanted.is_none() && self.has_batches
+    }
+
     pub(super) fn note_row(&mut self, bytes: usize) {
         self.row_bytes = self.row_bytes.max(Some(bytes));
     }
@@ -117,7 +125,8 @@ impl Neighbours {
             return Ok(());
         }
         (self.left, self.gets) = (places.len(), self.gets + places.len() - 1);
-        let keys = places.into_iter().map(|place| row_key(table, place)).collect();
+        self.has_batches = true;
+        let keys = row_keys(table, &places);
         self.ahead = Some(context.transaction()?.read_keys_ahead(keys, bytes));
         Ok(())
     }
@@ -149,6 +158,14 @@ impl Neighbours {
         };
         Ok(())
     }
+}
+
+/// As [`row_key`] for each place, in one buffer.
+fn row_keys(table: &Relation, places: &[&[u8]]) -> Vec<Bytes> {
+    let storage = table.storage.to_be_bytes();
+    let parts = Vec::from_iter(places.iter().flat_map(|place| [&storage[..], place]));
+    let mut all = Bytes::from(parts.concat());
+    places.iter().map(|place| all.split_to(storage.len() + place.len())).collect()
 }
 
 /// How many of the first keys differ so little that few others of their length fit between them.
