@@ -26,7 +26,9 @@ mod repeated_subqueries;
 mod row_comparison;
 mod row_locks;
 mod scope;
+mod search_and_cycle;
 mod select;
+mod sets;
 mod system_columns;
 mod variables;
 mod writes;
@@ -53,6 +55,7 @@ use self::scope::{CommonTableName, NamedColumns, Scope};
 pub(crate) use self::select::bare_value;
 pub(crate) use self::variables::{Fields, GivenTable, Preferred, Variable, Variables};
 pub(crate) use self::writes::column_of;
+pub(crate) use self::writes::current_of::position_variable;
 pub(crate) use self::writes::target::{accepts_write, is_writable, refuse_wrong_check};
 use crate::catalog::{Catalog, Relation, RelationKind};
 use crate::command::Command;
@@ -145,6 +148,8 @@ pub(crate) struct Binder<'a> {
     calls_programs: bool,
     /// What the function in FROM returns, as its alias says.
     wanted_fields: Option<Fields>,
+    /// See [`Plan::keyed_tables`].
+    keyed_tables: Vec<u32>,
 }
 
 /// Plans a statement that [`Command::is_planned`].
@@ -197,6 +202,7 @@ fn plan_by(binder: Binder<'_>, command: &Command) -> Result<Plan> {
     Ok(Plan {
         parameters: binder.parameters,
         columns,
+        keyed_tables: binder.keyed_tables,
         uses_catalog: binder.uses_catalog,
         resolved: Arc::default(),
         calls_programs: binder.calls_programs,
@@ -310,6 +316,7 @@ impl<'a> Binder<'a> {
             variables: None,
             calls_programs: false,
             wanted_fields: None,
+            keyed_tables: Vec::new(),
         }
     }
 

@@ -327,7 +327,7 @@ fn has_level_7(context: &mut Context) -> Result<bool> {
 }
 
 /// Rejects a definition that nodes below this feature level would misread.
-fn require_level(context: &mut Context, level: u32, what: &str) -> Result<()> {
+pub(crate) fn require_level(context: &mut Context, level: u32, what: &str) -> Result<()> {
     if context.transaction()?.feature_level() >= level {
         return Ok(());
     }

@@ -49,6 +49,6 @@ pub(crate) fn is_readiness_update(query: &Query) -> bool {
     };
     query.with.is_none()
         && update.target.relation.name.builtin() == Some("pg_index")
-        && update.returning.is_empty()
+        && update.returning.items.is_empty()
         && update.assignments.iter().all(sets_readiness)
 }

@@ -16,6 +16,7 @@ use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::{Arc, OnceLock};
 
+use sql_syntax::tree::MergeMatch;
 use sql_types::value::data_type::DataType;
 
 pub(crate) use sql_types::functions::Signature;
@@ -35,7 +36,7 @@ pub(crate) use scan::{
     SystemColumns,
 };
 
-use crate::catalog::Relation;
+use crate::catalog::{Relation, TriggerEvent};
 use crate::planner::KeptPlan;
 use crate::write::TableWriter;
 
@@ -62,6 +63,8 @@ pub(crate) struct Plan {
     pub(crate) parameters: Vec<DataType>,
     /// `None` if the statement returns no rows.
     pub(crate) columns: Option<Arc<[OutputColumn]>>,
+    /// For a cursor's query: the tables whose row keys follow the columns in each row.
+    pub(crate) keyed_tables: Vec<u32>,
     /// Whether a change of the catalog makes the plan wrong.
     pub(crate) uses_catalog: bool,
     /// The relations and domains that it names, also through views.
@@ -147,18 +150,18 @@ impl PlanKind {
         match self {
             Self::Query { .. } => {}
             Self::Insert(insert) => {
-                all.extend(insert.checks.conditions_mut().chain(&mut insert.returning));
+                all.extend(insert.checks.conditions_mut().chain(&mut insert.returning.values));
                 if let Some(update) = insert.conflict.as_mut().and_then(|on| on.update.as_mut()) {
                     all.extend(values(&mut update.assignments).chain(&mut update.condition));
                 }
             }
             Self::Update(update) => {
                 all.extend(update.checks.conditions_mut());
-                all.extend(values(&mut update.assignments).chain(&mut update.returning));
+                all.extend(values(&mut update.assignments).chain(&mut update.returning.values));
             }
-            Self::Delete(delete) => all.extend(&mut delete.returning),
+            Self::Delete(delete) => all.extend(&mut delete.returning.values),
             Self::Merge(merge) => {
-                all.extend(merge.checks.conditions_mut());
+                all.extend(merge.checks.conditions_mut().chain(&mut merge.returning.values));
                 for clause in &mut merge.clauses {
                     all.extend(&mut clause.condition);
                     match &mut clause.step {
@@ -183,13 +186,17 @@ pub(crate) struct Merge {
     pub(crate) source: Arc<Node>,
     /// Where the row of the table begins.
     pub(crate) from: usize,
+    /// A column that is NULL if no row of the source has matched. `None` if one always has.
+    pub(crate) source_mark: Option<usize>,
     pub(crate) clauses: Vec<MergeWhen>,
     pub(crate) checks: RowChecks,
+    /// Over the row of `source` with the values that were written, and the name of the action.
+    pub(crate) returning: Returning,
 }
 
 #[derive(Clone, Debug)]
 pub(crate) struct MergeWhen {
-    pub(crate) is_matched: bool,
+    pub(crate) kind: MergeMatch,
     pub(crate) condition: Option<Expr>,
     pub(crate) step: MergeStep,
 }
@@ -203,6 +210,31 @@ pub(crate) enum MergeStep {
     Nothing,
 }
 
+impl MergeStep {
+    pub(crate) fn event(&self) -> Option<TriggerEvent> {
+        match self {
+            Self::Insert(_) => Some(TriggerEvent::Insert),
+            Self::Update(_) => Some(TriggerEvent::Update),
+            Self::Delete => Some(TriggerEvent::Delete),
+            Self::Nothing => None,
+        }
+    }
+}
+
+/// It has no values if the statement returns no rows.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Returning {
+    pub(crate) values: Vec<Expr>,
+    /// Where the old row and then the new one follow the other columns, if the values need them.
+    pub(crate) versions: Option<usize>,
+}
+
+impl Returning {
+    pub(crate) fn uses(&self, column: usize) -> bool {
+        self.values.iter().any(|value| value.columns().contains(&column))
+    }
+}
+
 /// The new rows come from `source`, one value for each column of the table that exists.
 #[derive(Clone, Debug)]
 pub(crate) struct Insert {
@@ -212,7 +244,7 @@ pub(crate) struct Insert {
     pub(crate) conflict: Option<OnConflict>,
     pub(crate) checks: RowChecks,
     /// Over the new row and its `xmax`. The number of its partition comes last, if it has one.
-    pub(crate) returning: Vec<Expr>,
+    pub(crate) returning: Returning,
     /// The table's `xmin` follows the other columns of RETURNING and of DO UPDATE.
     pub(crate) with_xmin: bool,
 }
@@ -243,7 +275,7 @@ pub(crate) struct Update {
     pub(crate) checks: RowChecks,
     pub(crate) has_where: bool,
     /// Over the new row, its key, and what FROM adds.
-    pub(crate) returning: Vec<Expr>,
+    pub(crate) returning: Returning,
     /// RETURNING reads the new row's `xmin`, which follows the key.
     pub(crate) returns_xmin: bool,
     /// Where RETURNING finds the number of the partition, which the new row may have changed.
@@ -257,5 +289,5 @@ pub(crate) struct Delete {
     pub(crate) writer: Arc<TableWriter>,
     pub(crate) source: Arc<Node>,
     pub(crate) has_where: bool,
-    pub(crate) returning: Vec<Expr>,
+    pub(crate) returning: Returning,
 }

@@ -267,13 +267,13 @@ macro_rules! children {
                         self.assignments(&$($mut)? update.assignments);
                         self.tables(&$($mut)? update.from);
                         self.exprs(&$($mut)? update.filter);
-                        self.items(&$($mut)? update.returning);
+                        self.items(&$($mut)? update.returning.items);
                     }
                     QueryBody::Delete(delete) => {
                         (self.0)($node::Target(&$($mut)? delete.target));
                         self.tables(&$($mut)? delete.using);
                         self.exprs(&$($mut)? delete.filter);
-                        self.items(&$($mut)? delete.returning);
+                        self.items(&$($mut)? delete.returning.items);
                     }
                     QueryBody::Merge(merge) => self.merge(merge),
                 }
@@ -377,11 +377,11 @@ macro_rules! children {
                         self.exprs(filter);
                     }
                 }
-                self.items(returning);
+                self.items(&$($mut)? returning.items);
             }
 
             fn merge(&mut self, merge: &'a $($mut)? Merge) {
-                let Merge { target, source, on, clauses } = merge;
+                let Merge { target, source, on, clauses, returning } = merge;
                 (self.0)($node::Target(target));
                 (self.0)($node::From(source));
                 self.expr(on);
@@ -396,6 +396,7 @@ macro_rules! children {
                         MergeAction::Delete | MergeAction::Nothing => {}
                     }
                 }
+                self.items(&$($mut)? returning.items);
             }
         }
     }};

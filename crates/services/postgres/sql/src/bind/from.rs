@@ -332,7 +332,15 @@ impl Binder<'_> {
             if found.varies {
                 self.reach = self.reach.min(found.depth);
             }
-            derived(Bound { node: Node::Kept(found.id), columns: found.columns }, Some(table))
+            let rows = Bound { node: Node::Kept(found.id), columns: found.columns };
+            let mut source = derived(rows, Some(table));
+            source
+                .columns
+                .iter_mut()
+                .rev()
+                .take(found.unlisted)
+                .for_each(|it| it.is_unlisted = true);
+            source
         } else if let [only] = parts[..]
             && let Some(given) = self.given_table(only)
         {

@@ -105,6 +105,9 @@ impl Binder<'_> {
         {
             return self.sql_json(found, function);
         }
+        if let Some(action) = self.merge_action(function)? {
+            return Ok(action);
+        }
         if function.within_group.is_empty() && self.names_fold(function)? {
             let arguments = arguments(function)?;
             return match &function.over {
@@ -418,17 +421,8 @@ impl Binder<'_> {
         if !function.is_immutable() && functions::needs_catalog(function) {
             self.catalog()?;
         }
-        let returns_set = function.returns_set;
-        if returns_set && arguments.iter().any(holds_set) {
-            return Err(Error::unsupported("A set-returning function within another").into());
-        }
         let call = Expr::Call(Box::new(Call { function, arguments, signature }));
-        if returns_set && !self.calls.scanning {
-            self.calls.place.check_set()?;
-            self.calls.sets.push(call);
-            return Ok(Typed { expr: Expr::Set(self.calls.sets.len() - 1), data_type });
-        }
-        Ok(Typed { expr: call, data_type })
+        Ok(Typed { expr: self.placed_call(call)?, data_type })
     }
 
     /// The call, and the order that its result is [keyed](TextOrder::keyed) by.
@@ -634,11 +628,6 @@ fn with_padding(
         }
         _ => result,
     }
-}
-
-/// The set-returning functions of a subquery are its own, and do not count.
-pub(super) fn holds_set(value: &Expr) -> bool {
-    value.contains(|expr, depth| depth == 0 && (matches!(expr, Expr::Set(_)) || expr.returns_set()))
 }
 
 pub(super) fn sort_key(value: Expr, key: &ast::SortKey) -> Result<SortKey> {

@@ -17,6 +17,8 @@ pub(super) enum Place {
     Aggregate,
     /// The arguments and the definition of a window function.
     Window,
+    /// The only row of an INSERT's VALUES, which set-returning functions turn into several.
+    InsertedRow,
     /// Anything else, by the name that messages give it.
     Other(&'static str),
 }
@@ -33,6 +35,7 @@ impl Place {
             Self::Aggregate => {
                 refuse(state::GROUPING_ERROR, "aggregate function calls cannot be nested")
             }
+            Self::InsertedRow => Self::Other("VALUES").check_aggregate(),
             Self::Other(place) => {
                 let message = format!("aggregate functions are not allowed in {place}");
                 refuse(state::GROUPING_ERROR, message)
@@ -44,6 +47,7 @@ impl Place {
         let place = match self {
             Self::Output => return Ok(()),
             Self::Having => "HAVING",
+            Self::InsertedRow => "VALUES",
             Self::Other(place) => place,
             Self::Window => {
                 return refuse(state::WINDOWING_ERROR, "window function calls cannot be nested");
@@ -59,7 +63,7 @@ impl Place {
 
     pub(super) fn check_set(self) -> Result<()> {
         let message = match self {
-            Self::Output | Self::Other(Self::GROUP_BY) => return Ok(()),
+            Self::Output | Self::InsertedRow | Self::Other(Self::GROUP_BY) => return Ok(()),
             Self::Having => "set-returning functions are not allowed in HAVING".to_owned(),
             Self::Other(place) => format!("set-returning functions are not allowed in {place}"),
             Self::Window | Self::Aggregate => {

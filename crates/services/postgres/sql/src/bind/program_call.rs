@@ -9,7 +9,6 @@ use sql_types::value::cast::{Strictness, strictness};
 use sql_types::value::data_type::{DataType, builtin, element_of, oid};
 use sql_types::value::datum::Datum;
 
-use super::function_call::holds_set;
 use super::open_types::as_open;
 use super::overloads::{keep_best, takes};
 use super::place::Place;
@@ -340,22 +339,13 @@ impl Binder<'_> {
         let is_volatile = routine.volatility == Volatility::Volatile;
         self.has_effects |= is_volatile;
         self.calls_programs |= is_volatile;
-        let returns_set = routine.returns_set;
-        if returns_set && arguments.iter().any(holds_set) {
-            return Err(Error::unsupported("A set-returning function within another").into());
-        }
         let call = Expr::Program(Box::new(ProgramCall {
             routine: routine.clone(),
             arguments,
             fields: self.catalog()?.result_fields(routine),
             is_kept: self.is_kept || self.views > 0,
         }));
-        if returns_set && !self.calls.scanning {
-            self.calls.place.check_set()?;
-            self.calls.sets.push(call);
-            return Ok(Typed { expr: Expr::Set(self.calls.sets.len() - 1), data_type });
-        }
-        Ok(Typed { expr: call, data_type })
+        Ok(Typed { expr: self.placed_call(call)?, data_type })
     }
 
     fn default_argument(&mut self, routine: &Routine, parameter: &Parameter) -> Result<Expr> {

@@ -14,6 +14,7 @@ use super::function_call::sort_key;
 use super::place::Place;
 use super::row_locks::Keys;
 use super::scope::CommonTableName;
+use super::search_and_cycle::{has_clauses, not_recursive};
 use super::{Binder, Typed};
 use crate::names::folded;
 use crate::outcome::{Fail, Result, refuse};
@@ -304,11 +305,14 @@ impl Binder<'_> {
                         let first = binder.set_operations(first, earlier);
                         let first =
                             first.map_err(|fail| misplaced_recursion(fail, &name, true))?.settled();
-                        binder.recursive_table(&name, id, &names, first, last)
+                        binder.recursive_table(table, id, first, last)
                     })?;
                     self.union_with_tail(union, query)?
                 }
-                body @ (QueryBody::Insert(_) | QueryBody::Update(_) | QueryBody::Delete(_)) => {
+                body if body.is_write() => {
+                    if let QueryBody::Merge(_) = body {
+                        self.require_storable("MERGE in WITH")?;
+                    }
                     self.with_own_tables(query, &mut tables, |it| it.writing_table(body))?
                 }
                 _ => {
@@ -319,10 +323,18 @@ impl Binder<'_> {
                     (CommonTablePlan::Once(Arc::new(bound.node)), bound.columns)
                 }
             };
-            let columns = renamed(columns, &names);
+            if has_clauses(table) && !matches!(plan, CommonTablePlan::Recursive { .. }) {
+                return Err(not_recursive());
+            }
+            // The columns of SEARCH and CYCLE keep their names.
+            let columns = match plan {
+                CommonTablePlan::Recursive { .. } => columns,
+                _ => renamed(columns, &names),
+            };
             let depth = self.scopes.len();
             let varies = depth > 0 || self.common_tables.iter().any(|around| around.varies);
-            self.common_tables.push(CommonTableName { name, id, columns, depth, varies });
+            let entry = CommonTableName { name, id, columns, unlisted: 0, depth, varies };
+            self.common_tables.push(entry);
             let may_inline = table.materialized != Some(true);
             tables.push(CommonTable { id, plan, may_inline });
         }
@@ -377,40 +389,43 @@ impl Binder<'_> {
 
     fn recursive_table(
         &mut self,
-        name: &str,
+        table: &ast::WithQuery,
         id: usize,
-        names: &[String],
         first: Bound,
         step: &ast::SetOperation,
     ) -> Result<(CommonTablePlan, Vec<OutputColumn>)> {
-        let all = step.all;
-        let mut columns = renamed(first.columns.clone(), names);
+        let (all, names) = (step.all, Vec::from_iter(table.columns.iter().map(folded)));
+        let mut columns = renamed(first.columns.clone(), &names);
         // Like those of every UNION, they are no columns of a table.
         columns.iter_mut().for_each(|column| (column.table, column.attribute) = (0, 0));
-        let depth = self.scopes.len();
-        let name = name.to_owned();
-        let entry = CommonTableName { name, id, columns: columns.clone(), depth, varies: true };
+        let tracking = self.tracking(table, &columns)?;
+        columns.extend(tracking.columns());
+        let (name, depth, unlisted) = (folded(&table.name), self.scopes.len(), tracking.count());
+        let entry =
+            CommonTableName { name, id, columns: columns.clone(), unlisted, depth, varies: true };
+        let step = tracking.step_query(table, &step.query)?;
         self.common_tables.push(entry);
-        let step = self.query(&step.query);
+        let step = self.query(&step);
         self.common_tables.pop();
         let step = step?;
         if !self.kept.contains_key(&id) {
             let bound = self.combine(vec![first, step], SetOperator::Union, all)?;
             return Ok((CommonTablePlan::Once(Arc::new(bound.node)), bound.columns));
         }
-        if first.columns.len() != step.columns.len() {
+        if columns.len() != step.columns.len() {
             let message = "each UNION query must have the same number of columns";
             return refuse(state::SYNTAX_ERROR, message);
         }
         // The first part alone settles the types.
-        let types: Vec<DataType> = first.columns.iter().map(|column| column.data_type).collect();
+        let types: Vec<DataType> = columns.iter().map(|column| column.data_type).collect();
         if !all {
             types
                 .chunks(1)
                 .try_for_each(|kind| self.require_deterministic(kind, "a recursive UNION"))?;
         }
-        let step = Arc::new(self.with_types(step, &types)?);
-        let first = Arc::new(first.node);
+        let step = self.with_types(step, &types)?;
+        let step = Arc::new(self.tracked_step(&tracking, step)?);
+        let first = Arc::new(tracking.first_rows(first.node));
         Ok((CommonTablePlan::Recursive { first, step, all }, columns))
     }
 

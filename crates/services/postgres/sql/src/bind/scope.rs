@@ -25,6 +25,8 @@ pub(crate) struct ScopeColumn {
     /// Found only with the table's name, and not part of `*`: the second column of USING, or the
     /// key of a row.
     pub(crate) hidden: bool,
+    /// Found by its name, but not part of any `*`: a column of SEARCH or CYCLE within its query.
+    pub(super) is_unlisted: bool,
     /// Of a stored expression, which is about one table and may call that by any name.
     pub(super) fits_any_table: bool,
     /// See `privileges`.
@@ -98,6 +100,8 @@ pub(crate) struct CommonTableName {
     pub(crate) name: String,
     pub(crate) id: usize,
     pub(crate) columns: Vec<OutputColumn>,
+    /// So many of the last columns are [unlisted](ScopeColumn::is_unlisted).
+    pub(crate) unlisted: usize,
     /// How many queries lie around the WITH.
     pub(crate) depth: usize,
     /// It is computed again for each row of those, or for each step of a recursion around it.
@@ -117,6 +121,7 @@ impl ScopeColumn {
             data_type: data_type.of_column(),
             origin,
             hidden: false,
+            is_unlisted: false,
             fits_any_table: false,
             guard: None,
             fields: None,

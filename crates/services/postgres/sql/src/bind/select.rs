@@ -140,7 +140,7 @@ impl Binder<'_> {
             all.extend(rest.distinct_on.iter_mut().flatten());
             all.extend(&mut rest.having);
             let mut groups = groups.unwrap_or_default();
-            node = self.with_grouped_sets(node, &mut groups, &mut all);
+            node = self.with_grouped_sets(node, &mut groups.values, &mut all);
             node = self.grouped(node, groups, all)?;
             node = node.filtered(rest.having.take().unwrap_or(Expr::TRUE));
         }
@@ -255,7 +255,7 @@ impl Binder<'_> {
                 Some(table) => source.table.as_deref() == Some(table) && !source.name.is_empty(),
                 None => !source.hidden,
             };
-            if wanted {
+            if wanted && !source.is_unlisted {
                 let mut column = OutputColumn::computed(&source.name, source.data_type);
                 (column.table, column.attribute) = source.origin;
                 column.fields.clone_from(&source.fields);
@@ -437,24 +437,6 @@ impl Binder<'_> {
         }
         let width = width + calls.len();
         (Node::Window { input: Arc::new(node), calls, is_presorted: false }, width)
-    }
-
-    /// Appends the results of set-returning functions to rows of `width` columns, and makes
-    /// `values` refer to them.
-    fn with_sets<'v>(
-        &mut self,
-        node: Node,
-        width: usize,
-        values: impl Iterator<Item = &'v mut Expr>,
-    ) -> Node {
-        for value in values {
-            value.visit(0, &mut |expr, depth| {
-                if let Expr::Set(number) = *expr {
-                    *expr = Expr::column_at(depth, width + number);
-                }
-            });
-        }
-        Node::ProjectSet { input: Arc::new(node), calls: std::mem::take(&mut self.calls.sets) }
     }
 
     /// Sorts and drops duplicates, and then calls the set-returning functions. For these, the

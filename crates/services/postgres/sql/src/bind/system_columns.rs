@@ -86,7 +86,7 @@ pub(super) fn partition_column(target: &Target, alias: &str) -> Option<ScopeColu
     Some(column)
 }
 
-fn number_of(name: &str) -> Option<i16> {
+pub(super) fn number_of(name: &str) -> Option<i16> {
     match name {
         "ctid" => Some(ROW_KEY),
         "xmin" => Some(XMIN),

@@ -1,18 +1,19 @@
 //! INSERT, UPDATE and DELETE: where new values come from, and what is returned.
 
 pub(super) mod column_parts;
+pub(super) mod current_of;
 pub(super) mod merge;
+mod returning;
 pub(super) mod target;
 pub(super) mod target_access;
 mod validity;
 pub(super) mod view_layers;
 
-use std::borrow::Cow;
 use std::sync::Arc;
 
 use sql_syntax::tree::{
     self as ast, Assignment, ConflictAction, ConflictTarget, Expr as Ast, ExprKind, FromItem,
-    Ident, Overriding, QueryBody, SelectItem, TargetColumn,
+    Ident, Overriding, QueryBody, TargetColumn,
 };
 use sql_types::error::{Error, state};
 use sql_types::value::cast::Strictness;
@@ -29,7 +30,6 @@ use super::place::Place;
 use super::query::is_bare;
 use super::row_comparison::fields;
 use super::scope::{Scope, ScopeColumn};
-use super::select::Item;
 use super::system_columns::{TABLE_OID, is_xmin, partition_column, was_there};
 use super::{Binder, Typed, bind_over};
 use crate::access::Privileges;
@@ -47,7 +47,10 @@ pub(super) type Columns = Option<Arc<[OutputColumn]>>;
 impl Binder<'_> {
     pub(super) fn statement(&mut self, query: &ast::Query) -> Result<(PlanKind, Columns)> {
         if !query.body.is_write() {
-            let bound = self.settled_query(query)?;
+            let bound = match query.is_cursor {
+                true => self.cursor_query(query)?,
+                false => self.settled_query(query)?,
+            };
             let kind =
                 PlanKind::Query { root: Arc::new(bound.node), has_effects: self.has_effects };
             return Ok((kind, Some(bound.columns.into())));
@@ -84,7 +87,7 @@ impl Binder<'_> {
             QueryBody::Insert(insert) => self.insert(insert),
             QueryBody::Update(update) => self.update(update),
             QueryBody::Delete(delete) => self.delete(delete),
-            QueryBody::Merge(merge) => Ok((self.merge(merge)?, None)),
+            QueryBody::Merge(merge) => self.merge(merge),
             QueryBody::Select(_) | QueryBody::Values(_) | QueryBody::SetOperations { .. } => {
                 unreachable!("the body writes")
             }
@@ -106,9 +109,11 @@ impl Binder<'_> {
             None => self.default_row(&table)?,
             Some(query) => match &query.body {
                 QueryBody::Values(rows) if is_bare(query) => {
-                    let rows = rows.iter().map(|row| self.expanded(row));
-                    let rows = rows.collect::<Result<Vec<_>>>()?;
-                    self.inserted_values(&table, (&targets, is_listed), &rows, overriding)?
+                    let place =
+                        if rows.len() == 1 { Place::InsertedRow } else { Place::Other("VALUES") };
+                    self.at(place, |it| {
+                        it.inserted_values(&table, (&targets, is_listed), rows, overriding)
+                    })?
                 }
                 _ => self.inserted_query(&table, &targets, query, overriding)?,
             },
@@ -126,7 +131,7 @@ impl Binder<'_> {
         columns.extend(xmin);
         columns.extend(partition_column(&target, &alias));
         let scope = target.scope(columns, &insert.target);
-        let (returning, output) = self.returning(&insert.returning, scope)?;
+        let (returning, output) = self.returning(&insert.returning, &target, scope)?;
         let source = Arc::new(source);
         let mut checks = self.check_insert(&target.access, conflict.as_ref())?;
         if conflict.as_ref().is_some_and(|conflict| conflict.update.is_some()) {
@@ -169,15 +174,18 @@ impl Binder<'_> {
         &mut self,
         table: &Relation,
         (targets, is_listed): (&[Goal], bool),
-        rows: &[Cow<'_, [Ast]>],
+        rows: &[Vec<Ast>],
         overriding: Option<Overriding>,
     ) -> Result<Node> {
+        let rows = rows.iter().map(|row| self.expanded(row)).collect::<Result<Vec<_>>>()?;
+        // Those were bound only to learn their fields.
+        self.calls.sets.clear();
         if rows.iter().any(|row| row.len() != rows[0].len()) {
             return refuse(state::SYNTAX_ERROR, "VALUES lists must all be the same length");
         }
         let defaults = self.defaults(table)?;
         let mut bound = Vec::with_capacity(rows.len());
-        for row in rows {
+        for row in &rows {
             if row.len() > targets.len() {
                 let message = "INSERT has more expressions than target columns";
                 return refuse(state::SYNTAX_ERROR, message);
@@ -197,14 +205,18 @@ impl Binder<'_> {
                 if !takes_value(column, overriding)? {
                     continue;
                 }
-                let value = self.at(Place::Other("VALUES"), |binder| {
-                    binder.in_scope(Vec::new(), |binder| binder.expression(value))
-                })?;
+                let value = self.in_scope(Vec::new(), |binder| binder.expression(value))?;
                 values[target] = self.inserted(goal, column, &values[target], value)?;
             }
             bound.push(values);
         }
-        Ok(Node::Values(bound))
+        if self.calls.sets.is_empty() {
+            return Ok(Node::Values(bound));
+        }
+        self.require_storable("a set-returning function in VALUES")?;
+        let mut values = bound.swap_remove(0);
+        let input = Arc::new(self.with_sets(Node::one_row(), 0, values.iter_mut()));
+        Ok(Node::Project { input, values })
     }
 
     fn inserted_query(
@@ -486,25 +498,25 @@ impl Binder<'_> {
         let scope = target.scope(source.columns, &update.target);
         let (assignments, condition) = self.with_scope(scope.clone(), |binder| {
             let assignments = binder.assignments(&target, &update.assignments)?;
-            let condition = update.filter.as_ref();
-            let condition = condition.map(|condition| binder.row_condition(condition));
-            Ok((assignments, condition.transpose()?))
+            let cursor = update.current_of.as_ref();
+            Ok((assignments, binder.written_filter(&target, update.filter.as_ref(), cursor)?))
         })?;
-        let source = source.node.filtered(condition.unwrap_or(Expr::TRUE));
+        let source = source.node.filtered(condition);
         let columns = &scope.columns;
         let xmin = Some(table.columns.len() + 1).filter(|at| columns.get(*at).is_some_and(is_xmin));
         let partition = columns.iter().position(|column| column.origin == (table.oid, TABLE_OID));
         let partition = partition.filter(|_| table.partitioning.is_some());
-        let (returning, output) = self.returning(&update.returning, scope)?;
-        let returns_xmin =
-            xmin.is_some_and(|xmin| returning.iter().any(|one| one.columns().contains(&xmin)));
+        let (returning, output) = self.returning(&update.returning, &target, scope)?;
+        let returns_xmin = xmin.is_some_and(|xmin| returning.uses(xmin));
         let mut writer = self.writer(&target)?;
-        let has_where = update.filter.is_some();
+        let has_where = update.filter.is_some() || update.current_of.is_some();
         let checks = self.check_update(&target.access, &assignments)?;
         let (assigned, mut exprs): (Vec<usize>, Vec<&Expr>) =
             assignments.iter().map(|(column, value)| (*column, value)).unzip();
-        exprs.extend(checks.conditions().chain(&returning));
-        writer.leave_unread(&assigned, &exprs, &source);
+        exprs.extend(checks.conditions().chain(&returning.values));
+        if returning.versions.is_none() {
+            writer.leave_unread(&assigned, &exprs, &source);
+        }
         let (writer, source) = (Arc::new(writer), Arc::new(source));
         let update = Update {
             table,
@@ -523,18 +535,19 @@ impl Binder<'_> {
     fn delete(&mut self, delete: &ast::Delete) -> Result<(PlanKind, Columns)> {
         let (target, source) = self.written_rows(&delete.target, &delete.using, "delete from")?;
         let scope = target.scope(source.columns, &delete.target);
-        let table = target.table;
+        let table = target.table.clone();
         let condition = self.with_scope(scope.clone(), |binder| {
-            let condition = delete.filter.as_ref();
-            condition.map(|condition| binder.row_condition(condition)).transpose()
+            binder.written_filter(&target, delete.filter.as_ref(), delete.current_of.as_ref())
         })?;
-        let source = source.node.filtered(condition.unwrap_or(Expr::TRUE));
-        let (returning, output) = self.returning(&delete.returning, scope)?;
+        let source = source.node.filtered(condition);
+        let (returning, output) = self.returning(&delete.returning, &target, scope)?;
         let mut writer = TableWriter::new(self.context, &table)?;
-        writer.leave_unread(&[], &returning.iter().collect::<Vec<_>>(), &source);
+        if returning.versions.is_none() {
+            writer.leave_unread(&[], &returning.values.iter().collect::<Vec<_>>(), &source);
+        }
         let (writer, source) = (Arc::new(writer), Arc::new(source));
         self.check_delete(&target.access)?;
-        let has_where = delete.filter.is_some();
+        let has_where = delete.filter.is_some() || delete.current_of.is_some();
         Ok((PlanKind::Delete(Delete { table, writer, source, has_where, returning }), output))
     }
 
@@ -562,22 +575,17 @@ impl Binder<'_> {
         self.at(Place::Other("WHERE"), |binder| binder.condition(condition, "WHERE"))
     }
 
-    fn returning(&mut self, items: &[SelectItem], scope: Scope) -> Result<(Vec<Expr>, Columns)> {
-        if items.is_empty() {
-            return Ok((Vec::new(), None));
+    /// Which rows an UPDATE or DELETE writes.
+    fn written_filter(
+        &mut self,
+        target: &Target,
+        condition: Option<&Ast>,
+        cursor: Option<&Ident>,
+    ) -> Result<Expr> {
+        match cursor {
+            Some(cursor) => self.current_of(target, cursor),
+            None => condition.map_or(Ok(Expr::TRUE), |condition| self.row_condition(condition)),
         }
-        let bound: Vec<Item> = self.at(Place::Other("RETURNING"), |binder| {
-            binder.with_scope(scope, |binder| {
-                let mut bound = Vec::new();
-                for item in items {
-                    binder.select_item(item, &mut bound)?;
-                }
-                Ok(bound)
-            })
-        })?;
-        let (values, columns): (Vec<Expr>, Vec<OutputColumn>) =
-            bound.into_iter().map(|item| (item.value, item.column)).unzip();
-        Ok((values, Some(columns.into())))
     }
 }
 

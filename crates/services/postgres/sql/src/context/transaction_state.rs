@@ -59,6 +59,8 @@ pub(crate) struct TransactionState {
     pub(crate) open_pack: OpenPack,
     /// One of its statements is a DELETE.
     pub(crate) deletes: bool,
+    /// One of its updates has given a row another key. A rollback to a savepoint keeps this.
+    pub(crate) has_moved_rows: bool,
     /// Descriptions of what it drops or empties.
     pub(crate) destructive: Vec<String>,
     /// Descriptions of its statements for the audit log.

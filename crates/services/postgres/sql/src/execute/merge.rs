@@ -1,79 +1,130 @@
 //! MERGE. All rows are found before the first one is written.
 
 use bytes::Bytes;
-use sql_transactions::{KeySet, Phase};
+use sql_syntax::tree::MergeMatch;
+use sql_transactions::{KeySet, LockMode, Phase};
 use sql_types::error::{Error, state};
 use sql_types::value::datum::Datum;
 
-use super::writes::{Written, assign, set_columns};
-use super::{RowSpool, evaluate_all, is_true, open as open_node};
+use super::writes::{Written, assign, returned_row, set_columns, versions};
+use super::{Row, RowSpool, evaluate_all, is_true, open as open_node};
 use crate::catalog::TriggerEvent;
 use crate::context::{ChangedRows, Context};
 use crate::outcome::Result;
 use crate::plan::{Merge, MergeStep};
 use crate::write::{Change, Queue, check_policies};
 
+/// What a step has done to a row of the table.
+struct Outcome {
+    action: &'static str,
+    old: Option<Row>,
+    new: Option<Row>,
+}
+
 pub(super) fn run(merge: &Merge, context: &mut Context) -> Result<Written> {
     context.check_writable(&merge.table, "MERGE")?;
-    let (width, mut seen, mut count) = (merge.table.columns.len(), KeySet::default(), 0_usize);
-    let key = |row: &[Datum]| match &row[merge.from + width] {
-        Datum::Bytes(key) => Some(Bytes::copy_from_slice(key)),
-        _ => None,
-    };
     let mut source = open_node(&merge.source, context)?;
-    let (mut rows, mut changed) = (
-        Queue::default(),
-        ChangedRows::new(sql_transactions::LockMode::Exclusive, &context.locker()),
-    );
+    let mut rows = Queue::default();
+    let mut changed = ChangedRows::new(LockMode::Exclusive, &context.locker());
     while let Some(row) = source.next(context)? {
         context.charge(1)?;
-        key(&row).iter().for_each(|key| changed.add(key, &mut context.locker()));
+        // The row of a view has an empty key: its triggers write.
+        if let Some(key) = key_of(merge, &row).filter(|key| !key.is_empty()) {
+            changed.add(&key, &mut context.locker());
+        }
         rows.add(row, context)?;
     }
     drop(source);
     context.locker().lock_changed(changed)?;
+    let (mut seen, mut count, mut returned) = (KeySet::default(), 0_usize, RowSpool::default());
     for (number, row) in rows.into_items().enumerate() {
-        let row = row?;
+        let mut row = row?;
         context.charge(4)?;
         context.report(Phase::Writing, number);
-        let key = key(&row);
-        let mut step = &MergeStep::Nothing;
-        for clause in merge.clauses.iter().filter(|clause| clause.is_for(key.is_some())) {
-            if is_true(clause.condition(), &row, context)? {
-                step = &clause.step;
-                break;
-            }
-        }
-        let old = row[merge.from..merge.from + width].to_vec();
-        let is_written = match (step, key) {
-            (MergeStep::Insert(values), _) => {
-                let new = evaluate_all(values, &row, context)?;
-                merge.writer.insert_checked(new, &merge.checks.inserted, context)?.is_some()
-            }
-            (MergeStep::Nothing, _) | (_, None) => false,
-            (_, Some(key)) if !context.add_new_key(&mut seen, &key)? => {
-                let message = "MERGE command cannot affect row a second time";
-                let hint = "Ensure that not more than one source row matches any one target row.";
-                return Err(Error::new(state::CARDINALITY_VIOLATION, message).hint(hint).into());
-            }
-            (MergeStep::Delete, Some(key)) => {
-                check_policies(&merge.checks.before_delete, &old, context)?;
-                merge.writer.delete(&key, &old, context)?
-            }
-            (MergeStep::Update(assignments), Some(key)) => {
-                check_policies(&merge.checks.before_update, &old, context)?;
-                let mut new = old.clone();
-                assign(assignments, &row, &mut new, context)?;
-                let set = set_columns(assignments);
-                merge
-                    .writer
-                    .update_one(Change::new(key, old, new), &set, &merge.checks.updated, context)?
-                    .is_some()
-            }
+        let step = step_for(merge, &row, context)?;
+        let Some(Outcome { action, old, new }) = apply(merge, step, &row, &mut seen, context)?
+        else {
+            continue;
         };
-        count += usize::from(is_written);
+        count += 1;
+        if !merge.returning.values.is_empty() {
+            let versions = versions(&merge.returning, old.as_deref(), new.as_deref());
+            row[merge.from..]
+                .iter_mut()
+                .zip(new.into_iter().flatten())
+                .for_each(|(to, it)| *to = it);
+            row.push(Datum::text(action));
+            returned.push(returned_row(&merge.returning, row, versions, context)?, context)?;
+        }
     }
-    Ok(Written { rows: RowSpool::default(), tag: format!("MERGE {count}") })
+    Ok(Written { rows: returned, tag: format!("MERGE {count}") })
+}
+
+/// `None` if no row of the table has matched.
+fn key_of(merge: &Merge, row: &[Datum]) -> Option<Bytes> {
+    match &row[merge.from + merge.table.columns.len()] {
+        Datum::Bytes(key) => Some(Bytes::copy_from_slice(key)),
+        _ => None,
+    }
+}
+
+/// That of the first clause that fits a row of the join.
+fn step_for<'m>(merge: &'m Merge, row: &[Datum], context: &mut Context) -> Result<&'m MergeStep> {
+    let kind = match merge.source_mark {
+        _ if row[merge.from + merge.table.columns.len()].is_null() => {
+            MergeMatch::NotMatchedByTarget
+        }
+        Some(mark) if row[mark].is_null() => MergeMatch::NotMatchedBySource,
+        _ => MergeMatch::Matched,
+    };
+    for clause in merge.clauses.iter().filter(|clause| clause.kind == kind) {
+        if clause.condition.as_ref().map_or(Ok(true), |it| is_true(it, row, context))? {
+            return Ok(&clause.step);
+        }
+    }
+    Ok(&MergeStep::Nothing)
+}
+
+/// `None` if nothing is written.
+fn apply(
+    merge: &Merge,
+    step: &MergeStep,
+    row: &[Datum],
+    seen: &mut KeySet,
+    context: &mut Context,
+) -> Result<Option<Outcome>> {
+    let (Merge { writer, checks, .. }, width) = (merge, merge.table.columns.len());
+    let old = row[merge.from..merge.from + width].to_vec();
+    Ok(match (step, key_of(merge, row)) {
+        (MergeStep::Insert(values), _) => {
+            let new = evaluate_all(values, row, context)?;
+            let new = writer.insert_checked(new, &checks.inserted, context)?;
+            new.map(|new| Outcome { action: "INSERT", old: None, new: Some(new) })
+        }
+        (MergeStep::Nothing, _) | (_, None) => None,
+        (_, Some(key))
+            if !key.is_empty()
+                && (context.is_written_now(&key)? || !context.add_new_key(seen, &key)?) =>
+        {
+            let message = "MERGE command cannot affect row a second time";
+            let hint = "Ensure that not more than one source row matches any one target row.";
+            return Err(Error::new(state::CARDINALITY_VIOLATION, message).hint(hint).into());
+        }
+        (MergeStep::Delete, Some(key)) => {
+            check_policies(&checks.before_delete, &old, context)?;
+            let is_deleted = writer.delete(&key, &old, context)?;
+            is_deleted.then_some(Outcome { action: "DELETE", old: Some(old), new: None })
+        }
+        (MergeStep::Update(assignments), Some(key)) => {
+            check_policies(&checks.before_update, &old, context)?;
+            let mut new = old.clone();
+            assign(assignments, row, &mut new, context)?;
+            let kept = merge.returning.versions.map(|_| old.clone());
+            let (change, set) = (Change::new(key, old, new), set_columns(assignments));
+            let new = writer.update_one(change, &set, &checks.updated, context)?;
+            new.map(|new| Outcome { action: "UPDATE", old: kept, new: Some(new) })
+        }
+    })
 }
 
 /// Fires the triggers that do not ask for each row, one event after the other.

@@ -16,7 +16,9 @@ use super::{Row, RowSpool, arbiters, evaluate, evaluate_all, is_true, merge, ope
 use crate::catalog::TriggerEvent;
 use crate::context::{ChangedRows, Context};
 use crate::outcome::{Result, refuse};
-use crate::plan::{Delete, Expr, Insert, Merge, MergeStep, Node, OnConflict, PlanKind, Update};
+use crate::plan::{
+    Delete, Expr, Insert, Merge, MergeStep, Node, OnConflict, PlanKind, Returning, Update,
+};
 use crate::write::{
     Change, Queue, Window, check_policies, in_turn, next_version, prefetch_rows, written_xmin,
 };
@@ -79,14 +81,15 @@ fn reads_between_writes(plan: &PlanKind) -> bool {
         }
         PlanKind::Insert(insert) => {
             let update = insert.conflict.as_ref().and_then(|conflict| conflict.update.as_ref());
-            insert.returning.iter().any(reads)
+            insert.returning.values.iter().any(reads)
                 || update.is_some_and(|update| {
                     any_reads(&update.assignments) || update.condition.iter().any(reads)
                 })
         }
         PlanKind::Update(Update { returning, .. }) | PlanKind::Delete(Delete { returning, .. }) => {
-            returning.iter().any(reads)
+            returning.values.iter().any(reads)
         }
+        PlanKind::Merge(merge) if merge.returning.values.iter().any(reads) => true,
         PlanKind::Merge(merge) => merge.clauses.iter().any(|clause| {
             clause.condition.iter().any(reads)
                 || match &clause.step {
@@ -164,17 +167,18 @@ fn run_insert(insert: &Insert, context: &mut Context) -> Result<Written> {
                 .insert_checked(row, &insert.checks.inserted, context)?
                 .map(Inserted::new),
         };
-        let Some(Inserted { row: mut written, was_there, version }) = written else { continue };
+        let Some(Inserted { row: mut written, old, version }) = written else { continue };
         count += 1;
-        if !insert.returning.is_empty() {
+        if !insert.returning.values.is_empty() {
             let partition = insert.writer.partition_of(&written, context)?;
-            written.push(Datum::Int(i64::from(was_there)));
+            let versions = versions(&insert.returning, old.as_deref(), Some(&written));
+            written.push(Datum::Int(i64::from(old.is_some())));
             if insert.with_xmin {
                 let xmin = written_xmin(&insert.table, &written, version, context)?;
                 written.push(Datum::Int(xmin.into()));
             }
             written.extend(partition.map(|oid| Datum::Int(oid.into())));
-            returned.push(evaluate_all(&insert.returning, &written, context)?, context)?;
+            returned.push(returned_row(&insert.returning, written, versions, context)?, context)?;
         }
     }
     Ok(Written { rows: returned, tag: format!("INSERT 0 {count}") })
@@ -183,20 +187,21 @@ fn run_insert(insert: &Insert, context: &mut Context) -> Result<Written> {
 /// A row that an INSERT has written.
 struct Inserted {
     row: Row,
-    was_there: bool,
+    /// `None` if no row was there. It is empty unless RETURNING may ask for it.
+    old: Option<Row>,
     /// Of a row that was there, if RETURNING may ask for it.
     version: Option<u32>,
 }
 
 impl Inserted {
     fn new(row: Row) -> Self {
-        Self { row, was_there: false, version: None }
+        Self { row, old: None, version: None }
     }
 }
 
 /// Inserts a row, or does what ON CONFLICT says. Returns what was written, if anything.
 fn upsert(
-    Insert { writer, checks, with_xmin, .. }: &Insert,
+    Insert { writer, checks, with_xmin, returning, .. }: &Insert,
     conflict: &OnConflict,
     row: Row,
     changed: &mut ChangedRows,
@@ -234,10 +239,34 @@ fn upsert(
     assign(&update.assignments, &both, &mut new, context)?;
     let set = set_columns(&update.assignments);
     let version = if *with_xmin { next_version(&key, context)? } else { None };
+    let kept = if returning.versions.is_some() { old.clone() } else { Row::new() };
     let mut change = Change::new(key, old, new);
     change.version = version;
     let written = writer.update_one(change, &set, &checks.updated, context)?;
-    Ok(written.map(|row| Inserted { row, was_there: true, version }))
+    Ok(written.map(|row| Inserted { row, old: Some(kept), version }))
+}
+
+/// The old row and the new one, if RETURNING needs them. The one that is missing has only NULLs.
+pub(super) fn versions(returning: &Returning, old: Option<&[Datum]>, new: Option<&[Datum]>) -> Row {
+    let Some(known) = old.or(new).filter(|_| returning.versions.is_some()) else {
+        return Row::new();
+    };
+    let missing = vec![Datum::Null; known.len()];
+    [old.unwrap_or(&missing), new.unwrap_or(&missing)].concat()
+}
+
+/// Computes RETURNING over a written row and its [`versions`].
+pub(super) fn returned_row(
+    returning: &Returning,
+    mut row: Row,
+    versions: Row,
+    context: &mut Context,
+) -> Result<Row> {
+    if let Some(start) = returning.versions {
+        assert_eq!(row.len(), start, "the row has the columns that RETURNING was bound over");
+        row.extend(versions);
+    }
+    evaluate_all(&returning.values, &row, context)
 }
 
 pub(super) fn set_columns(assignments: &[(usize, Expr)]) -> Vec<usize> {
@@ -354,7 +383,8 @@ fn update_rows(
         context.charge(4)?;
         let mut new = row[..width].to_vec();
         assign(&update.assignments, &row, &mut new, context)?;
-        let joined = if update.returning.is_empty() { Row::new() } else { row.split_off(width) };
+        let joined =
+            if update.returning.values.is_empty() { Row::new() } else { row.split_off(width) };
         row.truncate(width);
         let mut change = Change::new(key, row, new);
         change.joined = joined;
@@ -370,7 +400,7 @@ fn update_rows(
         context,
     )?;
     updated.count += written.len();
-    if update.returning.is_empty() {
+    if update.returning.values.is_empty() {
         return Ok(());
     }
     for change in written.into_items() {
@@ -379,13 +409,14 @@ fn update_rows(
         if update.returns_xmin {
             change.joined[1] = Datum::Int(update.writer.xmin_after(&change, context)?.into());
         }
-        let Change { mut new, joined, .. } = change;
+        let Change { old, mut new, joined, .. } = change;
+        let versions = versions(&update.returning, Some(&old), Some(&new));
         let partition = update.writer.partition_of(&new, context)?;
         new.extend(joined);
         if let Some((at, oid)) = update.partition.zip(partition) {
             new[at] = Datum::Int(oid.into());
         }
-        updated.rows.push(evaluate_all(&update.returning, &new, context)?, context)?;
+        updated.rows.push(returned_row(&update.returning, new, versions, context)?, context)?;
     }
     Ok(())
 }
@@ -396,7 +427,7 @@ fn run_delete(delete: &Delete, context: &mut Context) -> Result<Written> {
     let width = delete.table.columns.len();
     // A DELETE must not need as much temporary space as it frees. So it reads its rows again,
     // unless code of users could change them meanwhile.
-    let may_read_again = delete.returning.is_empty()
+    let may_read_again = delete.returning.values.is_empty()
         && !context.statement.run.collects_first
         && delete.writer.is_plain();
     let room = may_read_again.then(|| Threshold::SpooledBytes.of(KEPT_TARGET_BYTES));
@@ -423,8 +454,9 @@ fn run_delete(delete: &Delete, context: &mut Context) -> Result<Written> {
             continue;
         }
         count += 1;
-        if !delete.returning.is_empty() {
-            rows.push(evaluate_all(&delete.returning, &row, context)?, context)?;
+        if !delete.returning.values.is_empty() {
+            let versions = versions(&delete.returning, Some(&row[..width]), None);
+            rows.push(returned_row(&delete.returning, row, versions, context)?, context)?;
         }
     }
     if !delete.has_where && count > 0 {

@@ -175,8 +175,11 @@ pub(super) enum Instruction {
         step: Option<Sql>,
         reverse: bool,
     },
-    /// Begins to go through rows.
-    Rows(Source),
+    /// Begins to go through rows. WHERE CURRENT OF reads the variable in the slot `position`.
+    Rows {
+        source: Source,
+        position: Option<usize>,
+    },
     /// Begins to go through an array, or through its parts with so many dimensions.
     Elements {
         array: Sql,

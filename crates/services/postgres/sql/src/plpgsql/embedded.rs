@@ -16,7 +16,7 @@ use crate::catalog::Parameter;
 use crate::command::Command;
 use crate::context::{Context, Run, StatementKind};
 use crate::execute::evaluate::evaluate;
-use crate::execute::{self, Cursor, DetachedQuery, Restartable, RowQueue, Rows, Running};
+use crate::execute::{self, Cursor, DetachedQuery, Restartable, RowQueue, Rows, Running, Tag};
 use crate::functions::Body;
 use crate::outcome::{Fail, Result, refuse};
 use crate::parser;
@@ -80,6 +80,8 @@ pub(super) enum Wanted {
 pub(super) struct Answer {
     /// `None` if it returns no rows.
     pub(super) columns: Option<Arc<[OutputColumn]>>,
+    /// See [`Plan::keyed_tables`].
+    pub(super) keyed_tables: Vec<u32>,
     pub(super) rows: Vec<Row>,
     /// Rows that it has returned or written.
     pub(super) count: usize,
@@ -297,7 +299,11 @@ impl Frame {
         let quote = Quote { kind: Quote::STATEMENT, text: text.clone() };
         let mut answer = Answer::default();
         for parsed in parser::parse(&text)? {
-            let statement = Prepared::new(parsed.into(), Vec::new(), text.clone());
+            let mut command = Command::from(parsed);
+            if let Command::Query(query) = &mut command {
+                query.is_cursor = matches!(wanted, Wanted::Fetched);
+            }
+            let statement = Prepared::new(command, Vec::new(), text.clone());
             let command = &statement.command;
             answer = context.inner_statement(StatementKind::of(command), |context| {
                 let (parameters, variables) = (parameters.clone(), variables.clone());
@@ -393,16 +399,21 @@ fn run_plan(plan: &Plan, run: Run, wanted: Wanted, context: &mut Context) -> Res
         return refuse(state::FEATURE_NOT_SUPPORTED, message);
     }
     let run = Run { is_cursor: matches!(wanted, Wanted::Fetched), ..run };
-    context.nested(run, |context| take(execute::start(plan, context)?, wanted, context))
+    let answer = context.nested(run, |it| take(execute::start(plan, it)?, wanted, it))?;
+    Ok(Answer { keyed_tables: plan.keyed_tables.clone(), ..answer })
 }
 
 fn take(running: Running, wanted: Wanted, context: &mut Context) -> Result<Answer> {
     match running {
-        Running::Rows { columns, rows, .. } => {
-            let answer = match rows {
+        Running::Rows { columns, rows, tag } => {
+            let mut answer = match rows {
                 Rows::Ready(rows) => take_ready(rows, wanted)?,
                 Rows::Cursor(query) => read(query, wanted, context)?,
             };
+            // FETCH returns the rows of a cursor with their keys.
+            if matches!(tag, Tag::Fetch) {
+                answer.rows.iter_mut().for_each(|row| row.truncate(columns.len()));
+            }
             Ok(Answer { columns: Some(columns), ..answer })
         }
         Running::Complete(tag) => Ok(Answer { count: counted(&tag), ..Answer::default() }),

@@ -256,9 +256,11 @@ impl Frame {
         &mut self,
         into: &Destination,
         columns: &[OutputColumn],
-        row: Option<Row>,
+        mut row: Option<Row>,
         context: &mut Context,
     ) -> Result<()> {
+        // Keys follow the columns of a cursor's row.
+        row.iter_mut().for_each(|row| row.truncate(columns.len()));
         if let [Target::Variable(slot)] = &into.targets[..]
             && self.takes_rows(*slot, columns)
         {

@@ -7,6 +7,7 @@ use sql_types::value::data_type::{DataType, element_of, oid};
 use sql_types::value::datum::{Datum, Record, Row};
 
 use super::code::{Destination, HELD, Heights, Instruction, SQLERRM, SQLSTATE, Source, Sql};
+use super::cursors::Position;
 use super::embedded::{Answer, Wanted};
 use super::exceptions;
 use super::frame::{Frame, convert};
@@ -39,6 +40,8 @@ struct LoopRows {
     held: Option<RowHistory>,
     /// They come from RETURNING.
     are_written: bool,
+    /// The slot for the position of each row, and the tables whose keys follow its columns.
+    position: Option<(usize, Vec<u32>)>,
 }
 
 impl Loop {
@@ -86,7 +89,13 @@ impl LoopRows {
     fn copy(&self) -> Self {
         let held = self.held.clone().expect("only held loops are copied");
         let read = held.forward(held.len() - self.read.len()..held.len());
-        Self { read, rest: None, held: Some(held), are_written: false }
+        Self {
+            read,
+            rest: None,
+            held: Some(held),
+            are_written: false,
+            position: self.position.clone(),
+        }
     }
 }
 
@@ -254,12 +263,13 @@ impl Frame {
             Instruction::Range { from, to, step, reverse } => {
                 self.begin_range(from, to, step.as_ref(), *reverse, context)
             }
-            Instruction::Rows(source) => {
+            Instruction::Rows { source, position } => {
                 let answer = self.answer_of(source, Wanted::OnDemand, context)?;
                 let columns = answer.columns.ok_or_else(no_rows)?;
                 let are_written = matches!(source, Source::Fixed(sql) if sql.writes());
                 let read = if answer.rows.is_empty() { answer.spooled } else { answer.rows.into() };
-                let rows = LoopRows { read, rest: answer.rest, held: None, are_written };
+                let position = position.map(|slot| (slot, answer.keyed_tables));
+                let rows = LoopRows { read, rest: answer.rest, held: None, are_written, position };
                 self.begin_loop(Values::Rows { columns, rows });
                 Ok(())
             }
@@ -410,6 +420,9 @@ impl Frame {
             }
             Values::Rows { columns, rows } => match rows.next_row(context)? {
                 Some(row) => {
+                    if let Some((slot, tables)) = &rows.position {
+                        self.put(*slot, Position::of(tables, Some(&row)).encode());
+                    }
                     let columns = columns.clone();
                     self.store(into, &columns, Some(row), context)?;
                     true

@@ -42,6 +42,8 @@ pub(crate) struct Portal {
     sent: u64,
     /// Its rows since the first FETCH.
     pub(super) cursor: Option<OpenCursor>,
+    /// See [`Plan::keyed_tables`](crate::plan::Plan::keyed_tables).
+    pub(super) keyed_tables: Vec<u32>,
     /// NO SCROLL: only goes forward.
     pub(super) forward_only: bool,
     /// BINARY: the format of its rows in the simple protocol.
@@ -74,6 +76,7 @@ impl Portal {
             run: Run::default(),
             sent: 0,
             cursor: None,
+            keyed_tables: Vec::new(),
             forward_only: false,
             is_binary: false,
             is_declared: false,
@@ -157,7 +160,8 @@ impl Portal {
     pub(super) fn read_for(&mut self, motion: Motion, context: &mut Context) -> Result<()> {
         let Some(columns) = self.columns() else { return Ok(()) };
         let ready = self.rows_mut().map(std::mem::take);
-        let cursor = self.cursor.get_or_insert_with(|| OpenCursor::new(columns, Vec::new()));
+        let new = || OpenCursor::new(columns, self.keyed_tables.clone());
+        let cursor = self.cursor.get_or_insert_with(new);
         cursor.extend(ready.unwrap_or_default());
         match (cursor.lacks(motion), cursor.rows().len()) {
             (0, _) => Ok(()),

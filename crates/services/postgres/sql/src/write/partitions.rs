@@ -151,6 +151,7 @@ impl Parts {
     pub(super) fn settled(&self, change: Change, context: &mut Context) -> Result<Option<Change>> {
         let place = self.place_of_key(&change.key);
         if place != self.place(&change.new, context)? {
+            context.transaction.has_moved_rows = true;
             let version = next_version(&change.key, context)?;
             let is_deleted = self.remove(&change.key, &change.old, Some(&change.new), context)?;
             return Ok(is_deleted.then_some(Change { leaves: true, version, ..change }));

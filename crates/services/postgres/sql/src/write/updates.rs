@@ -316,6 +316,7 @@ impl TableWriter {
         let mut key = change.key.clone();
         let moves = self.moves(&change.old, &change.new);
         if moves {
+            context.transaction.has_moved_rows = true;
             key = self.new_key(&change.new, context)?;
             self.write_witness(&key, context)?;
             context.note_written(&key)?;

@@ -83,7 +83,6 @@ fn clauses_of_other_dialects_are_syntax_errors() {
 fn clauses_that_are_not_built_are_rejected() {
     let mut client = client();
     for statement in [
-        "merge into t using u on t.a = u.a when matched then delete returning t.a",
         "create table n (a int check (a > 0) not enforced)",
         "alter table t add foreign key (b) references u not enforced",
         "create table n (a int references u match partial)",

@@ -6,6 +6,7 @@ mod data_types;
 mod databases;
 mod effects;
 mod extended;
+mod feature_level_8;
 mod ignored_clauses;
 mod inverted_indexes;
 mod isolation;

@@ -8,9 +8,9 @@ use crate::error::{Error, Result};
 use crate::keywords::{self, Class};
 use crate::lexer::TokenKind;
 use crate::tree::{
-    Direction, Expr, ExprKind, FromItem, GroupItem, Literal, LockStrength, LockWait, NamedWindow,
-    Query, QueryBody, RowLock, Select, SelectInto, SelectItem, SetOperation, SetOperator, SortKey,
-    Span, With, WithQuery,
+    CastForm, Cycle, Direction, Expr, ExprKind, FromItem, GroupItem, Literal, LockStrength,
+    LockWait, NamedWindow, Query, QueryBody, RowLock, Search, SearchOrder, Select, SelectInto,
+    SelectItem, SetOperation, SetOperator, SortKey, Span, With, WithQuery,
 };
 
 /// What follows an opening parenthesis.
@@ -143,11 +143,43 @@ impl Parser<'_> {
             other => other.map(|_| true),
         };
         let query = self.enclosed(Self::query_or_write)?;
-        match self.word() {
-            "search" => Err(self.unsupported("SEARCH in a recursive query")),
-            "cycle" => Err(self.unsupported("CYCLE in a recursive query")),
-            _ => Ok(WithQuery { name, columns, materialized, query }),
+        let search = self.after("search", Self::search)?.map(Box::new);
+        let cycle = self.after("cycle", Self::cycle)?.map(Box::new);
+        Ok(WithQuery { name, columns, materialized, query, search, cycle })
+    }
+
+    fn search(&mut self) -> Result<Search> {
+        let order = match self.expect_any(&["depth", "breadth"])? {
+            "depth" => SearchOrder::DepthFirst,
+            _ => SearchOrder::BreadthFirst,
+        };
+        self.expect_all(&["first", "by"])?;
+        let columns = self.list(Self::ident)?;
+        self.expect("set")?;
+        Ok(Search { order, columns, sequence: self.ident()? })
+    }
+
+    fn cycle(&mut self) -> Result<Cycle> {
+        let columns = self.list(Self::ident)?;
+        self.expect("set")?;
+        let mark = self.ident()?;
+        let values = self.after("to", |parser| {
+            let marked = parser.mark_value()?;
+            parser.expect("default")?;
+            Ok([marked, parser.mark_value()?])
+        })?;
+        self.expect("using")?;
+        Ok(Cycle { columns, mark, values, path: self.ident()? })
+    }
+
+    /// `AexprConst` in PostgreSQL's grammar.
+    fn mark_value(&mut self) -> Result<Expr> {
+        let (start, value) = (self.mark(), self.operand()?);
+        if let ExprKind::Literal(_) | ExprKind::Cast { form: CastForm::Prefix, .. } = value.kind {
+            return Ok(value);
         }
+        self.rewind(start);
+        Err(self.unexpected())
     }
 
     fn select(&mut self) -> Result<Box<Select>> {

@@ -5,7 +5,7 @@ use crate::error::Result;
 use crate::tree::{
     Assignment, ConflictAction, ConflictTarget, Delete, Expr, ExprKind, Ident, IndexElement,
     Insert, Merge, MergeAction, MergeClause, MergeMatch, OnConflict, Overriding, QueryBody,
-    Relation, SelectItem, Target, TargetColumn, Update,
+    Relation, Returning, Span, Target, TargetColumn, Update,
 };
 
 impl Parser<'_> {
@@ -111,11 +111,27 @@ impl Parser<'_> {
         Ok((name, value))
     }
 
-    fn returning(&mut self) -> Result<Vec<SelectItem>> {
-        if self.at_all(&["returning", "with"]) {
-            return Err(self.unsupported("RETURNING WITH"));
+    fn returning(&mut self) -> Result<Returning> {
+        let mut returning = Returning::default();
+        if !self.take("returning") {
+            return Ok(returning);
         }
-        Ok(self.after("returning", Self::select_items)?.unwrap_or_default())
+        let aliases = self.after("with", |parser| parser.enclosed_list(Self::row_alias))?;
+        for (row, span, alias) in aliases.unwrap_or_default() {
+            let known = if row == "old" { &mut returning.old } else { &mut returning.new };
+            if known.replace(alias).is_some() {
+                let message = format!("{} cannot be specified multiple times", row.to_uppercase());
+                return Err(self.error("42601", message, span));
+            }
+        }
+        Ok(Returning { items: self.select_items()?, ..returning })
+    }
+
+    /// `OLD AS name` or `NEW AS name`.
+    fn row_alias(&mut self) -> Result<(&'static str, Span, Ident)> {
+        let (span, row) = (self.peek().span, self.expect_any(&["old", "new"])?);
+        self.expect("as")?;
+        Ok((row, span, self.ident()?))
     }
 
     fn target(&mut self) -> Result<Target> {
@@ -143,12 +159,12 @@ impl Parser<'_> {
         })
     }
 
-    /// The WHERE and RETURNING of an UPDATE or DELETE.
-    fn filter_and_returning(&mut self) -> Result<(Option<Expr>, Vec<SelectItem>)> {
-        if self.at_all(&["where", "current", "of"]) {
-            return Err(self.unsupported("WHERE CURRENT OF"));
-        }
-        let found = (self.after("where", Self::expression)?, self.returning()?);
+    /// The condition or the cursor of an UPDATE or DELETE, and its RETURNING.
+    fn filter_and_returning(&mut self) -> Result<(Option<Expr>, Option<Ident>, Returning)> {
+        let found = match self.take_all(&["where", "current", "of"]) {
+            true => (None, Some(self.ident()?), self.returning()?),
+            false => (self.after("where", Self::expression)?, None, self.returning()?),
+        };
         // Of other dialects. Without LIMIT, it selects the same rows.
         self.order_by()?;
         Ok(found)
@@ -157,8 +173,8 @@ impl Parser<'_> {
     fn update(&mut self) -> Result<Update> {
         let (target, assignments) = (self.target()?, self.assignments()?);
         let from = self.after("from", Self::table_list)?.unwrap_or_default();
-        let (filter, returning) = self.filter_and_returning()?;
-        Ok(Update { target, assignments, from, filter, returning })
+        let (filter, current_of, returning) = self.filter_and_returning()?;
+        Ok(Update { target, assignments, from, filter, current_of, returning })
     }
 
     fn delete(&mut self) -> Result<Delete> {
@@ -174,8 +190,8 @@ impl Parser<'_> {
             return Err(self.unexpected());
         }
         let using = self.after("using", Self::table_list)?.unwrap_or_default();
-        let (filter, returning) = self.filter_and_returning()?;
-        Ok(Delete { target, using, filter, returning })
+        let (filter, current_of, returning) = self.filter_and_returning()?;
+        Ok(Delete { target, using, filter, current_of, returning })
     }
 
     fn merge(&mut self) -> Result<Merge> {
@@ -189,10 +205,7 @@ impl Parser<'_> {
         while self.at("when") {
             clauses.push(self.merge_clause()?);
         }
-        if self.at("returning") {
-            return Err(self.unsupported("RETURNING in MERGE"));
-        }
-        Ok(Merge { target, source, on, clauses })
+        Ok(Merge { target, source, on, clauses, returning: self.returning()? })
     }
 
     fn merge_clause(&mut self) -> Result<MergeClause> {

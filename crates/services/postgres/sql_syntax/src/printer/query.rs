@@ -3,8 +3,8 @@
 use super::Output;
 use crate::tree::{
     Alias, CastForm, Direction, ExprKind, FromItem, GroupItem, Join, JoinCondition, JoinKind,
-    Literal, LockStrength, LockWait, NamedWindow, Query, QueryBody, Relation, RowLock, Select,
-    SelectItem, SetOperation, SetOperator, SortKey, TableFunction, TypedColumn, WithQuery,
+    Literal, LockStrength, LockWait, NamedWindow, Query, QueryBody, Relation, RowLock, SearchOrder,
+    Select, SelectItem, SetOperation, SetOperator, SortKey, TableFunction, TypedColumn, WithQuery,
 };
 
 impl Output {
@@ -46,6 +46,26 @@ impl Output {
             Some(false) => " AS NOT MATERIALIZED ",
         };
         self.subquery(keywords, &named.query);
+        if let Some(search) = &named.search {
+            let keywords = match search.order {
+                SearchOrder::DepthFirst => " SEARCH DEPTH FIRST BY ",
+                SearchOrder::BreadthFirst => " SEARCH BREADTH FIRST BY ",
+            };
+            self.clause(keywords, &search.columns, Self::ident);
+            self.push(" SET ");
+            self.ident(&search.sequence);
+        }
+        if let Some(cycle) = &named.cycle {
+            self.clause(" CYCLE ", &cycle.columns, Self::ident);
+            self.push(" SET ");
+            self.ident(&cycle.mark);
+            if let Some([marked, unmarked]) = &cycle.values {
+                self.optional(" TO ", Some(marked));
+                self.optional(" DEFAULT ", Some(unmarked));
+            }
+            self.push(" USING ");
+            self.ident(&cycle.path);
+        }
     }
 
     fn set_operations(&mut self, first: &Query, rest: &[SetOperation]) {

@@ -2,8 +2,9 @@
 
 use super::Output;
 use crate::tree::{
-    Assignment, ConflictAction, ConflictTarget, Delete, ExprKind, IndexElement, Insert, Merge,
-    MergeAction, MergeClause, MergeMatch, OnConflict, Overriding, Target, TargetColumn, Update,
+    Assignment, ConflictAction, ConflictTarget, Delete, ExprKind, Ident, IndexElement, Insert,
+    Merge, MergeAction, MergeClause, MergeMatch, OnConflict, Overriding, Returning, Target,
+    TargetColumn, Update,
 };
 
 impl Output {
@@ -18,7 +19,7 @@ impl Output {
             None => self.push(" DEFAULT VALUES"),
         }
         insert.on_conflict.iter().for_each(|clause| self.on_conflict(clause));
-        self.clause(" RETURNING ", &insert.returning, Self::select_item);
+        self.returning(&insert.returning);
     }
 
     pub(super) fn update(&mut self, update: &Update) {
@@ -26,14 +27,16 @@ impl Output {
         self.clause(" SET ", &update.assignments, Self::assignment);
         self.clause(" FROM ", &update.from, Self::source);
         self.optional(" WHERE ", update.filter.as_ref());
-        self.clause(" RETURNING ", &update.returning, Self::select_item);
+        self.current_of(update.current_of.as_ref());
+        self.returning(&update.returning);
     }
 
     pub(super) fn delete(&mut self, delete: &Delete) {
         self.target("DELETE FROM ", &delete.target);
         self.clause(" USING ", &delete.using, Self::source);
         self.optional(" WHERE ", delete.filter.as_ref());
-        self.clause(" RETURNING ", &delete.returning, Self::select_item);
+        self.current_of(delete.current_of.as_ref());
+        self.returning(&delete.returning);
     }
 
     pub(super) fn merge(&mut self, merge: &Merge) {
@@ -42,6 +45,26 @@ impl Output {
         self.source(&merge.source);
         self.optional(" ON ", Some(&merge.on));
         merge.clauses.iter().for_each(|clause| self.merge_clause(clause));
+        self.returning(&merge.returning);
+    }
+
+    fn current_of(&mut self, cursor: Option<&Ident>) {
+        if let Some(cursor) = cursor {
+            self.push(" WHERE CURRENT OF ");
+            self.ident(cursor);
+        }
+    }
+
+    fn returning(&mut self, Returning { old, new, items }: &Returning) {
+        self.push_if(!items.is_empty(), " RETURNING");
+        let aliases = [("OLD AS ", old), ("NEW AS ", new)].into_iter();
+        let aliases = Vec::from_iter(aliases.filter_map(|(row, name)| Some((row, name.as_ref()?))));
+        self.clause(" WITH (", &aliases, |output, (row, name)| {
+            output.push(row);
+            output.ident(name);
+        });
+        self.push_if(!aliases.is_empty(), ")");
+        self.clause(" ", items, Self::select_item);
     }
 
     fn merge_clause(&mut self, clause: &MergeClause) {

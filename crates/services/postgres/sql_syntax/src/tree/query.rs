@@ -13,6 +13,8 @@ pub struct Query {
     pub with_ties: bool,
     pub offset: Option<Box<Expr>>,
     pub locks: Vec<RowLock>,
+    /// A cursor reads it, so `WHERE CURRENT OF` may ask for its rows. The parser never sets this.
+    pub is_cursor: bool,
     pub span: Span,
 }
 
@@ -26,6 +28,7 @@ impl From<QueryBody> for Query {
             with_ties: false,
             offset: None,
             locks: Vec::new(),
+            is_cursor: false,
             span: Span::NONE,
         }
     }
@@ -80,6 +83,32 @@ pub struct WithQuery {
     pub columns: Vec<Ident>,
     pub materialized: Option<bool>,
     pub query: Query,
+    pub search: Option<Box<Search>>,
+    pub cycle: Option<Box<Cycle>>,
+}
+
+/// `SEARCH DEPTH FIRST BY columns SET sequence`.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Search {
+    pub order: SearchOrder,
+    pub columns: Vec<Ident>,
+    pub sequence: Ident,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum SearchOrder {
+    DepthFirst,
+    BreadthFirst,
+}
+
+/// `CYCLE columns SET mark [TO a DEFAULT b] USING path`.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Cycle {
+    pub columns: Vec<Ident>,
+    pub mark: Ident,
+    /// The constants behind TO and DEFAULT. They must stay constants, so no visitor comes to them.
+    pub values: Option<[Expr; 2]>,
+    pub path: Ident,
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -16,6 +16,14 @@ pub struct TargetColumn {
     pub steps: Vec<Step>,
 }
 
+/// `RETURNING WITH (OLD AS a, NEW AS b) items`. It has no items if the clause is missing.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Returning {
+    pub old: Option<Ident>,
+    pub new: Option<Ident>,
+    pub items: Vec<SelectItem>,
+}
+
 #[derive(Clone, Debug, PartialEq)]
 pub struct Insert {
     pub target: Target,
@@ -24,7 +32,7 @@ pub struct Insert {
     /// `None` is `DEFAULT VALUES`.
     pub source: Option<Query>,
     pub on_conflict: Option<OnConflict>,
-    pub returning: Vec<SelectItem>,
+    pub returning: Returning,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -84,7 +92,9 @@ pub struct Update {
     pub assignments: Vec<Assignment>,
     pub from: Vec<FromItem>,
     pub filter: Option<Expr>,
-    pub returning: Vec<SelectItem>,
+    /// The cursor of `WHERE CURRENT OF`, which takes the place of a filter.
+    pub current_of: Option<Ident>,
+    pub returning: Returning,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -92,7 +102,9 @@ pub struct Delete {
     pub target: Target,
     pub using: Vec<FromItem>,
     pub filter: Option<Expr>,
-    pub returning: Vec<SelectItem>,
+    /// The cursor of `WHERE CURRENT OF`, which takes the place of a filter.
+    pub current_of: Option<Ident>,
+    pub returning: Returning,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -101,6 +113,7 @@ pub struct Merge {
     pub source: FromItem,
     pub on: Expr,
     pub clauses: Vec<MergeClause>,
+    pub returning: Returning,
 }
 
 #[derive(Clone, Debug, PartialEq)]

@@ -22,11 +22,6 @@ fn valid_syntax_that_is_not_implemented_names_its_feature() {
         ("select xmlelement(name a)", "XMLELEMENT"),
         ("select * from xmltable('a' passing b columns c int)", "XMLTABLE"),
         ("select a is document", "IS DOCUMENT"),
-        ("with recursive w as (select 1) search depth first by a set b table w", "SEARCH"),
-        ("with recursive w as (select 1) cycle a set b using c table w", "CYCLE"),
-        ("delete from t where current of c", "WHERE CURRENT OF"),
-        ("delete from t returning with (old as o) o.a", "RETURNING WITH"),
-        ("merge into t using u on a when matched then delete returning a", "RETURNING in MERGE"),
     ] {
         let error = parse(statement).expect_err(statement);
         assert!(error.code == "0A000" && error.message.contains(feature), "{statement}: {error}");

@@ -102,7 +102,7 @@ pub fn strictness(from: u32, to: u32) -> Option<Strictness> {
         }
         (oid::INT4 | oid::INT8, oid::BIT) | (oid::BIT, oid::INT4 | oid::INT8) => Some(Explicit),
         (oid::JSONB, _) if category(to) == 'N' || to == oid::BOOL => Some(Explicit),
-        (oid::RECORD, _) if textual(to) => Some(Assignment),
+        _ if element_of(from).unwrap_or(from) == oid::RECORD && textual(to) => Some(Assignment),
         _ if (textual(to) || to == oid::CITEXT) && category(from) != 'P' => Some(Assignment),
         _ if textual(from) && (category(to) != 'P' || to == oid::CSTRING) => Some(Explicit),
         (oid::CITEXT, _) if category(to) != 'P' => Some(Explicit),

@@ -7,8 +7,8 @@ use sql_types::error::state;
 use sql_types::value::datum::Datum;
 
 use super::aggregate_level::has_outer_aggregate;
-use crate::bind::function_call::holds_set;
 use crate::bind::place::Place;
+use crate::bind::sets::holds_set;
 use crate::bind::{Binder, Typed};
 use crate::functions::find_aggregate;
 use crate::limits;
@@ -18,7 +18,7 @@ use crate::plan::{AggregateCall, Expr, Node};
 /// The values of GROUP BY, each once, and which of them each grouping set keeps.
 #[derive(Default)]
 pub(in crate::bind) struct Groups {
-    values: Vec<Expr>,
+    pub(in crate::bind) values: Vec<Expr>,
     sets: Vec<Vec<usize>>,
     /// Values that are grouped by their keys in a nondeterministic collation, and what stands for
     /// each after grouping.
@@ -108,50 +108,6 @@ impl Binder<'_> {
         let left_out = (Expr::IsNull(Box::new(Expr::Column(place))), Expr::Constant(Datum::Null));
         groups.classes.push((value.expr, Expr::Case { branches: vec![left_out], otherwise }));
         Ok(place)
-    }
-
-    /// Computes the sets of rows that GROUP BY names, as columns behind the others.
-    pub(in crate::bind) fn with_grouped_sets(
-        &mut self,
-        node: Node,
-        groups: &mut Groups,
-        expressions: &mut [&mut Expr],
-    ) -> Node {
-        let (mut calls, mut later) = (Vec::new(), Vec::new());
-        for value in &mut groups.values {
-            value.visit(0, &mut |expr, depth| {
-                if let Expr::Set(number) = expr
-                    && depth == 0
-                    && !calls.contains(&self.calls.sets[*number])
-                {
-                    calls.push(self.calls.sets[*number].clone());
-                }
-            });
-        }
-        if calls.is_empty() {
-            return node;
-        }
-        let width = self.scopes.last().map_or(0, |scope| scope.columns.len());
-        let place = |set: Expr| match calls.iter().position(|known| *known == set) {
-            Some(position) => Expr::Column(width + position),
-            None => {
-                later.push(set);
-                Expr::Set(later.len() - 1)
-            }
-        };
-        let places: Vec<Expr> = self.calls.sets.drain(..).map(place).collect();
-        self.calls.sets = later;
-        let expressions = expressions.iter_mut().map(|expression| &mut **expression);
-        for expression in groups.values.iter_mut().chain(expressions) {
-            expression.visit(0, &mut |expr, depth| {
-                if let Expr::Set(number) = expr
-                    && depth == 0
-                {
-                    *expr = places[*number].clone();
-                }
-            });
-        }
-        Node::ProjectSet { input: Arc::new(node), calls }
     }
 
     /// Groups the rows, and makes `expressions` refer to the result.

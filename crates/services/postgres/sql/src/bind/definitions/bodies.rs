@@ -106,9 +106,10 @@ fn target_of(body: &mut QueryBody) -> Option<&mut ast::Target> {
 
 fn returning_of(body: &mut QueryBody) -> Option<&mut Vec<ast::SelectItem>> {
     match body {
-        QueryBody::Insert(insert) => Some(&mut insert.returning),
-        QueryBody::Update(update) => Some(&mut update.returning),
-        QueryBody::Delete(delete) => Some(&mut delete.returning),
+        QueryBody::Insert(insert) => Some(&mut insert.returning.items),
+        QueryBody::Update(update) => Some(&mut update.returning.items),
+        QueryBody::Delete(delete) => Some(&mut delete.returning.items),
+        QueryBody::Merge(merge) => Some(&mut merge.returning.items),
         _ => None,
     }
 }

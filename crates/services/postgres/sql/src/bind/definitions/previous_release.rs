@@ -1,5 +1,5 @@
-//! What release 0.6.0 can read. Until feature level 7 is finalized, its nodes may run on the
-//! same catalog, and they parse stored text with a parser that lacks parts of the grammar.
+//! What earlier releases can read. Until feature level 7 is finalized, nodes of 0.6.0 may run on
+//! the same catalog, and they parse stored text with a parser that lacks parts of the grammar.
 
 use sql_syntax::lexer::tokenize;
 use sql_syntax::tree::{
@@ -9,8 +9,10 @@ use sql_syntax::visit::{Flow, Node};
 use sql_types::error::{Error, state};
 
 use super::Site;
+use crate::bind::Binder;
 use crate::bind::function_call::json_function;
 use crate::context::Context;
+use crate::ddl::require_level;
 use crate::outcome::Result;
 
 /// From this level on, all nodes read the whole grammar.
@@ -49,6 +51,19 @@ pub(super) const QUOTED_WORDS: &[&str] = &[
     "unnest",
     "unpivot",
 ];
+
+/// From this level on, all nodes bind the clauses of PostgreSQL 17 and 18, SEARCH and CYCLE.
+const CLAUSES_LEVEL: u32 = 8;
+
+impl Binder<'_> {
+    /// Rejects a part of a new definition that release 0.7.0 could not bind.
+    pub(in crate::bind) fn require_storable(&mut self, what: &str) -> Result<()> {
+        if !self.takes_notes() || !self.is_new_definition {
+            return Ok(());
+        }
+        require_level(self.context, CLAUSES_LEVEL, &format!("{what} in a stored definition"))
+    }
+}
 
 /// `tree` is that of `text`.
 pub(super) fn require_readable(

@@ -18,7 +18,7 @@ use crate::bind::place::Place;
 use crate::bind::privileges::Reached;
 use crate::bind::scope::{Scope, ScopeColumn};
 use crate::bind::system_columns::is_xmin;
-use crate::catalog::{Relation, RelationKind, TriggerEvent, stored_text};
+use crate::catalog::{Relation, RelationKind, Trigger, TriggerEvent, stored_text};
 use crate::context::Context;
 use crate::names::folded;
 use crate::outcome::{Fail, Result, refuse};
@@ -49,6 +49,9 @@ struct ViewCondition {
     /// WITH CHECK OPTION: new rows have to be among them.
     is_checked: bool,
 }
+
+/// What messages call the action of a MERGE.
+pub(super) const MERGE: &str = "merge into";
 
 /// Before its value in a view's settings.
 const CHECK_OPTION: &str = "check_option=";
@@ -87,7 +90,7 @@ impl Target {
     }
 
     /// The table or view that the statement names.
-    fn relation(&self) -> &Relation {
+    pub(super) fn relation(&self) -> &Relation {
         self.outermost_view.as_ref().map_or(&self.table, |layer| &layer.view)
     }
 
@@ -357,7 +360,11 @@ impl Binder<'_> {
             _ => TriggerEvent::Delete,
         };
         let mut instead = relation.triggers.iter().filter(|trigger| !trigger.disabled);
-        if instead.any(|trigger| trigger.events.contains(&event)) {
+        let fires = |trigger: &Trigger| match action {
+            MERGE => trigger.is_instead,
+            _ => trigger.events.contains(&event),
+        };
+        if instead.any(fires) {
             return Ok(Target::of(reached, written, action));
         }
         crate::catalog::shared_names::check_shared_names(&self.context.known_catalog, &relation)?;

@@ -16,7 +16,7 @@ use crate::bind::privileges::{Reached, position_of};
 use crate::bind::scope::ScopeColumn;
 use crate::catalog::Relation;
 use crate::outcome::{Result, refuse};
-use crate::plan::{Expr, MergeStep, MergeWhen, Node, OnConflict, RowChecks};
+use crate::plan::{Expr, MergeStep, MergeWhen, Node, OnConflict, Returning, RowChecks};
 
 const NEW_ROW: [&str; 2] = ["new row", ""];
 const USING: &str = " (USING expression)";
@@ -160,6 +160,7 @@ impl Binder<'_> {
         &mut self,
         access: &TargetAccess,
         clauses: &[MergeWhen],
+        returning: &Returning,
     ) -> Result<RowChecks> {
         use PolicyCommand::{Delete, Insert, Update};
         for clause in clauses {
@@ -173,8 +174,12 @@ impl Binder<'_> {
         // As in PostgreSQL, the policies of all commands are bound, whichever it has.
         let (table, old_row) = (&access.table, ["target row", USING]);
         let of_update = self.new_row_clauses(access, Update);
+        let of_insert = match returning.values.is_empty() {
+            true => vec![Clause::Check(Insert)],
+            false => self.new_row_clauses(access, Insert),
+        };
         Ok(RowChecks {
-            inserted: self.row_checks(table, &[Clause::Check(Insert)], NEW_ROW)?,
+            inserted: self.row_checks(table, &of_insert, NEW_ROW)?,
             before_update: self.row_checks(table, &[Clause::Using(Update)], old_row)?,
             updated: self.row_checks(table, &of_update, NEW_ROW)?,
             before_delete: self.row_checks(table, &[Clause::Using(Delete)], old_row)?,

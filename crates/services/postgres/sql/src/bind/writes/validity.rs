@@ -28,7 +28,8 @@ impl Binder<'_> {
         if update.target.relation.name.builtin() != Some(CONSTRAINTS)
             || column.name.value != "convalidated"
             || !column.steps.is_empty()
-            || !update.returning.is_empty()
+            || !update.returning.items.is_empty()
+            || update.current_of.is_some()
         {
             return Ok(None);
         }

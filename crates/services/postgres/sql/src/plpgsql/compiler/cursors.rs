@@ -2,13 +2,16 @@
 
 use std::ops::Range;
 
-use sql_syntax::tree::{ExprKind, Literal};
+use sql_syntax::lexer::Token;
+use sql_syntax::tree::{ExprKind, Literal, Query};
 use sql_types::value::data_type::{DataType, oid};
 
 use super::Compiler;
-use crate::bind::Variable;
+use crate::bind::{Variable, position_variable};
+use crate::command::Command;
 use crate::outcome::Result;
 use crate::plpgsql::code::{Destination, Instruction, Source, Step, Target};
+use crate::session::prepared::Prepared;
 
 /// A cursor whose query is declared with it.
 pub(super) struct BoundCursor {
@@ -112,8 +115,19 @@ impl Compiler<'_> {
             (false, Some(cursor)) => self.bound_query(cursor)?,
             (false, None) => return Err(self.unexpected()),
         };
-        self.code.push(Instruction::Open { slot, source });
+        self.code.push(Instruction::Open { slot, source: self.with_keys(source) });
         Ok(())
+    }
+
+    /// Has a query return the keys that WHERE CURRENT OF needs.
+    fn with_keys(&self, mut source: Source) -> Source {
+        if let Source::Fixed(sql) = &mut source
+            && let Command::Query(query) = &sql.prepared.command
+        {
+            let query = Box::new(Query { is_cursor: true, ..Query::clone(query) });
+            sql.prepared = Prepared::new(Command::Query(query), Vec::new(), self.text.clone());
+        }
+        source
     }
 
     pub(super) fn close(&mut self) -> Result<()> {
@@ -193,9 +207,16 @@ impl Compiler<'_> {
             self.at = start;
             return Ok(None);
         };
-        self.at += 1;
-        let source = self.bound_query(cursor)?;
-        self.code.push(Instruction::Rows(source));
+        let variable = position_variable(&self.name()?);
+        let mut source = self.bound_query(cursor)?;
+        let is_current_of =
+            |pair: &[Token<'_>; 2]| pair.each_ref().map(Token::word) == ["current", "of"];
+        let mut position = None;
+        if self.tokens.array_windows().any(is_current_of) {
+            source = self.with_keys(source);
+            position = Some(self.declare(label, &variable, DataType::plain(oid::BYTEA)));
+        }
+        self.code.push(Instruction::Rows { source, position });
         let slot = self.declare(label, &name, DataType::plain(oid::RECORD));
         Ok(Some(Destination { targets: vec![Target::Variable(slot)], strict: false }))
     }

@@ -102,7 +102,7 @@ impl Compiler<'_> {
             }
             self.expect("in")?;
             let source = self.source(&["loop"])?;
-            self.code.push(Instruction::Rows(source));
+            self.code.push(Instruction::Rows { source, position: None });
             return Ok(Destination { targets, strict: false });
         }
         let from = self.sql_until(&[".."])?;

@@ -38,7 +38,7 @@ impl Compiler<'_> {
             ("while", _) => "WHILE",
             ("foreach", _) => "FOREACH over array",
             ("for", [Instruction::Range { .. }, ..]) => "FOR with integer loop variable",
-            ("for", [Instruction::Rows(Source::Computed { .. }), ..]) => {
+            ("for", [Instruction::Rows { source: Source::Computed { .. }, .. }, ..]) => {
                 "FOR over EXECUTE statement"
             }
             ("for", _) if self.names_cursor(token + 3) => "FOR over cursor",

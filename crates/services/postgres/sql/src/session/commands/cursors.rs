@@ -13,7 +13,7 @@ use crate::execute::{self, Rows, Running, Tag};
 use crate::limits;
 use crate::names::folded;
 use crate::outcome::{Result, refuse};
-use crate::plpgsql::cursors::OpenCursor;
+use crate::plpgsql::cursors::{OpenCursor, Position};
 use crate::session::formats::Formats;
 use crate::session::missing;
 use crate::session::plan_cache::PlanCache;
@@ -34,13 +34,15 @@ pub(super) fn declare(
     if context.portals.len() >= limits::PORTALS {
         return refuse(state::PROGRAM_LIMIT, "the session has too many open portals");
     }
-    let (query, types) = (declare.query.clone(), context.statement.run.parameter_types());
+    let (mut query, types) = (declare.query.clone(), context.statement.run.parameter_types());
+    query.is_cursor = true;
     let statement = Prepared::new(Command::Query(query), types, text.clone());
     let plan = inner_plan(&statement, plans, context)?;
     context.statement.run.require_parameters(&plan)?;
     let mut portal = Portal::new(statement, Arc::default(), Formats::default());
     (portal.is_declared, portal.held, portal.since) = (true, held, context.now);
     (portal.is_binary, portal.forward_only) = (declare.is_binary, declare.forward_only);
+    portal.keyed_tables.clone_from(&plan.keyed_tables);
     context.statement.run.is_cursor = !held;
     let running = execute::start(&plan, context)?;
     portal.open(running, std::mem::take(&mut context.statement.run));
@@ -98,6 +100,25 @@ impl Context {
             None => self.opened_cursor_for(name, motion)?,
         };
         cursor.ok_or_else(|| missing(state::INVALID_CURSOR_NAME, "cursor", name))
+    }
+
+    /// For WHERE CURRENT OF.
+    pub(crate) fn cursor_position(&self, name: &str) -> Result<Position> {
+        let Some(portal) = self.portals.get(name) else {
+            let opened = self.transaction.cursors.get(name);
+            return opened
+                .ok_or_else(|| missing(state::INVALID_CURSOR_NAME, "cursor", name))?
+                .position();
+        };
+        if !portal.is_declared {
+            return Err(Error::unsupported("WHERE CURRENT OF a portal of the protocol").into());
+        }
+        if portal.kept {
+            let message = format!("cursor \"{name}\" is held from a previous transaction");
+            return refuse(Position::INVALID, message);
+        }
+        let unread = || Ok(Position::of(&portal.keyed_tables, None));
+        portal.cursor.as_ref().map_or_else(unread, OpenCursor::position)
     }
 
     pub(crate) fn close_cursor(&mut self, name: &str) -> Result<()> {

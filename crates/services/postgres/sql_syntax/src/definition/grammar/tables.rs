@@ -278,7 +278,8 @@ fn recursive_query(view: &Name, columns: &[Ident], query: Query) -> Query {
         from: vec![FromItem::Table { relation, alias: None, sample: None }],
         ..Select::default()
     };
-    let queries = vec![WithQuery { name, columns: columns.to_vec(), materialized: None, query }];
+    let (columns, materialized, search, cycle) = (columns.to_vec(), None, None, None);
+    let queries = vec![WithQuery { name, columns, materialized, query, search, cycle }];
     let with = Some(With { recursive: true, queries });
     Query { with, ..QueryBody::Select(Box::new(select)).into() }
 }

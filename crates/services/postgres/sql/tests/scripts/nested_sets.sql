@@ -1,0 +1,30 @@
+-- Needs feature level 8.
+-- Set-returning functions in the only row of VALUES, and within each other.
+create table members (id serial, person int, list int, primary key (person, list));
+insert into members (person, list) values (1, unnest(array[10, 20])) returning *;
+insert into members values (default, unnest(array[2, 3]), generate_series(1, 2) * 2) returning person, list;
+prepare joins (int, int[]) as insert into members (person, list) values ((select $1), unnest($2)) on conflict do nothing returning list;
+execute joins (1, '{20,30}');
+execute joins (1, '{}');
+insert into members (person, list) values (2, unnest(array[1])), (3, 1);
+insert into members (person, list) values (2, count(*));
+insert into members (person, list) values (2, rank() over ());
+values (unnest(array[1]));
+with added as (insert into members (person, list) values (5, generate_series(1, generate_series(1, 2)) + generate_series(10, 20, 10)) on conflict do nothing returning list) select * from added;
+create table pairs (key text, value text);
+insert into pairs values ((json_each_text('{"a": "1", "b": "2"}')).*) returning *;
+select jsonb_object_keys(jsonb_array_elements('[{"a": 1, "c": 3}, {"b": 2}]'));
+select generate_series(1, generate_series(1, 3)), generate_series(2, 5);
+select generate_series(1, generate_series(1, generate_series(1, 2))) a, generate_series(0, generate_series(0, 1)) b;
+select person, generate_series(1, unnest(array[list / 10, 1])) n from members where person = 1 order by n desc, list;
+select generate_series(1, unnest(array[2, 3])), count(*) from members group by generate_series(1, unnest(array[2, 3])) order by 1;
+select generate_series(1, unnest(array[2, 3])), count(*) from members group by unnest(array[2, 3]) order by 1, 2;
+select generate_series(1, generate_series(1, count(*))) from pairs;
+select distinct generate_series(1, generate_series(1, 3)) order by 1;
+select * from generate_series(1, generate_series(1, 2));
+create function twice(n int) returns setof int language sql as 'values (n), (n)';
+select twice(twice(generate_series(1, 2)));
+create view spread as select unnest(string_to_array(unnest(array['a b', 'c']), ' ')) word;
+select * from spread;
+create function enrol(who int, lists int[]) returns setof int begin atomic insert into members (person, list) values (who, unnest(lists)) returning list; end;
+select enrol(9, '{1,2}');
