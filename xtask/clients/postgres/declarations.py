@@ -20,7 +20,7 @@ CATALOG = CRATES / "sql/src/catalog"
 TARGET = CATALOG / "declarations"
 EXTENSIONS = [
     "btree_gist", "citext", "hstore", "ltree", "pg_stat_statements", "pg_trgm", "pgcrypto",
-    "unaccent", "uuid-ossp",
+    "unaccent", "uuid-ossp", "cube", "earthdistance", "fuzzystrmatch",
 ]  # fmt: skip
 FIRST_USER_OID = 16384
 # Where the numbers begin for the objects of extensions.

@@ -147,7 +147,10 @@ fn define(context: &mut Context, definition: &Definition) -> Result<Option<usize
 
 fn define_type_or_code(context: &mut Context, definition: &Definition) -> Result<()> {
     match definition {
-        Definition::CreateExtension { name, if_not_exists, schema } => {
+        Definition::CreateExtension { name, if_not_exists, schema, cascade } => {
+            if *cascade {
+                extensions::create_required(context, name, schema.as_ref())?;
+            }
             extensions::create(context, name, *if_not_exists, schema.as_ref())
         }
         Definition::CreateType { name, definition } => {

@@ -38,7 +38,7 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use sql_types::error::{Error, state};
-use sql_types::functions::extensions::{armor, citext, hstore, unaccent};
+use sql_types::functions::extensions::{armor, citext, fuzzy_match, hstore, unaccent};
 use sql_types::functions::time::{date, time_arithmetic};
 use sql_types::functions::{
     array, bits, bytes, format, json, json_change, json_path, json_record, math, network,
@@ -51,13 +51,14 @@ use sql_types::value::data_type::{
 };
 use sql_types::value::datum::Datum;
 use sql_types::value::range::{bound_type, multirange_of, range_of, range_over};
-use sql_types::{geometry, ltree, vector};
+use sql_types::{cube, geometry, ltree, vector};
 
 pub(crate) use definition::extension_of;
 pub(crate) use sequence::{NEXT_IDENTITY, newest_state};
 pub(crate) use sort_key::TextOrder;
 pub(crate) use sql_types::functions::aggregate::{Accumulator, Aggregate, find_aggregate};
 
+use crate::catalog::extensions::OF_LEVEL_8;
 use crate::context::Context;
 use crate::outcome::Result;
 use crate::plan::Signature;
@@ -127,6 +128,11 @@ pub(crate) fn needs_catalog(function: &Function) -> bool {
         statistics::FUNCTIONS,
     ];
     is_among(function, &lists)
+}
+
+/// Whether stored definitions may call it only from feature level 8 on.
+pub(crate) fn needs_level_8(function: &Function) -> bool {
+    extension_of(function).is_some_and(|name| OF_LEVEL_8.contains(&name))
 }
 
 /// Whether it writes to topics or the keyspace, or stops other sessions.
@@ -199,6 +205,9 @@ fn lists() -> Vec<&'static [Function]> {
         log_position::FUNCTIONS,
         transaction_ids::FUNCTIONS,
         standard::FUNCTIONS,
+        of_values(fuzzy_match::FUNCTIONS),
+        of_values(cube::functions::FUNCTIONS),
+        of_values(cube::earth::FUNCTIONS),
     ]
 }
 

@@ -49,6 +49,8 @@ pub enum Definition {
         name: Ident,
         if_not_exists: bool,
         schema: Option<Ident>,
+        /// The extensions that it requires are created too.
+        cascade: bool,
     },
     CreateType {
         name: Name,

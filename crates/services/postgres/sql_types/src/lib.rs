@@ -6,6 +6,7 @@
 #![forbid(unsafe_code)]
 
 pub mod collation;
+pub mod cube;
 pub mod error;
 pub mod functions;
 pub mod geometry;

@@ -53,3 +53,6 @@ pub const CACHED_COLLATORS: usize = 32;
 
 /// Combining marks in a row that a collator sees together. Its work grows with their square.
 pub const COMBINING_MARKS: usize = 128;
+
+/// Of a `cube`, as in PostgreSQL.
+pub const CUBE_DIMENSIONS: usize = 100;

@@ -407,6 +407,9 @@ impl Binder<'_> {
             );
             return refuse(state::INVALID_TABLE_DEFINITION, message);
         }
+        if self.takes_notes() && functions::needs_level_8(function) {
+            self.require_storable(function.name)?;
+        }
         self.check_search(function.name, &values)?;
         let domain = values.first().and_then(|it| domain_of_result(function.name, it.data_type));
         let data_type = self.result_type(signature.result, &values)?.in_domain(domain);

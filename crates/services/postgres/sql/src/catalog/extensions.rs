@@ -17,10 +17,13 @@ const fn known(name: &'static str, version: &'static str, comment: &'static str)
     Known { name, version, comment }
 }
 
-pub(crate) static KNOWN: [Known; 12] = [
+pub(crate) static KNOWN: [Known; 16] = [
     known("btree_gin", "1.3", "support for indexing common datatypes in GIN"),
     known("btree_gist", "1.7", "support for indexing common datatypes in GiST"),
     known("citext", "1.6", "data type for case-insensitive character strings"),
+    known("cube", "1.5", "data type for multidimensional cubes"),
+    known("earthdistance", "1.1", "calculate great-circle distances on the surface of the Earth"),
+    known("fuzzystrmatch", "1.1", "determine similarities and distance between strings"),
     known("hstore", "1.8", "data type for storing sets of (key, value) pairs"),
     known("ltree", "1.2", "data type for hierarchical tree-like structures"),
     known(
@@ -31,6 +34,7 @@ pub(crate) static KNOWN: [Known; 12] = [
     known("pg_trgm", "1.6", "text similarity measurement and index searching based on trigrams"),
     known("pgcrypto", "1.3", "cryptographic functions"),
     known(PLPGSQL, "1.0", "PL/pgSQL procedural language"),
+    known(SYSTEM_ROWS, "1.0", "TABLESAMPLE method which accepts number of rows as a limit"),
     known(UNACCENT, "1.1", "text search dictionary that removes accents"),
     known("uuid-ossp", "1.1", "generate universally unique identifiers (UUIDs)"),
     known("vector", "0.8.1", "vector data type and ivfflat and hnsw access methods"),
@@ -55,10 +59,22 @@ pub(crate) const UNACCENT: &str = "unaccent";
 
 pub(crate) const STATEMENTS: &str = "pg_stat_statements";
 
+pub(crate) const SYSTEM_ROWS: &str = "tsm_system_rows";
+
+/// Release 0.7.0 lacks these.
+pub(crate) const OF_LEVEL_8: [&str; 4] = ["cube", "earthdistance", "fuzzystrmatch", SYSTEM_ROWS];
+
+/// The extension that must exist as long as this one does.
+pub(crate) fn required_by(extension: &str) -> Option<&'static str> {
+    (extension == "earthdistance").then_some("cube")
+}
+
 /// The extension that brings a type, or arrays of it.
 pub(crate) fn of_type(data_type: u32) -> Option<&'static str> {
     match element_of(data_type).unwrap_or(data_type) {
         oid::CITEXT => Some("citext"),
+        oid::CUBE => Some("cube"),
+        oid::EARTH => Some("earthdistance"),
         oid::HSTORE => Some("hstore"),
         oid::LTREE | oid::LQUERY | oid::LTXTQUERY => Some("ltree"),
         oid::VECTOR | oid::HALFVEC => Some("vector"),

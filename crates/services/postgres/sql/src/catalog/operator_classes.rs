@@ -97,6 +97,7 @@ pub(crate) fn accepted_as(data_type: u32) -> [u32; 2] {
     let general = match (data_type, category(data_type)) {
         (oid::VARCHAR | oid::CITEXT, _) => oid::TEXT,
         (oid::CIDR, _) => oid::INET,
+        (oid::EARTH, _) => oid::CUBE,
         (oid::VARBIT, _) => oid::BIT,
         (oid::REGCLASS | oid::REGTYPE | oid::REGPROC | oid::REGCONFIG, _) => oid::OID,
         (_, 'A') => oid::ANYARRAY,

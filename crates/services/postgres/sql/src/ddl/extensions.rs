@@ -3,13 +3,32 @@
 use sql_syntax::tree::{Ident, Name};
 use sql_types::error::{Error, state};
 
-use super::drops::still_needed;
+use super::drops::{settle_dependents, still_needed};
 use super::{skipping, user_types};
-use crate::catalog::extensions::{KNOWN, PLPGSQL, STATEMENTS, find, installed, types_of};
+use crate::catalog::extensions::{
+    KNOWN, OF_LEVEL_8, PLPGSQL, STATEMENTS, find, installed, required_by, types_of,
+};
 use crate::catalog::{Catalog, Extension, PUBLIC};
 use crate::context::Context;
 use crate::names::{folded, parts};
 use crate::outcome::{Result, refuse};
+
+/// CASCADE: creates what an extension requires, unless that exists.
+pub(super) fn create_required(
+    context: &mut Context,
+    name: &Ident,
+    schema: Option<&Ident>,
+) -> Result<()> {
+    let Some(required) = missing_requirement(&*context.catalog()?, &name.value) else {
+        return Ok(());
+    };
+    skipping(context, state::SUCCESS, format!("installing required extension \"{required}\""));
+    create(context, &Ident::new(required), false, schema)
+}
+
+fn missing_requirement(catalog: &Catalog, extension: &str) -> Option<&'static str> {
+    required_by(extension).filter(|required| catalog.extension_named(required).is_none())
+}
 
 pub(super) fn create(
     context: &mut Context,
@@ -36,6 +55,14 @@ pub(super) fn create(
         };
         if ["btree_gist", "ltree", STATEMENTS, "vector"].contains(&known.name) {
             super::require_level_6(context, &format!("extension \"{name}\""))?;
+        }
+        if OF_LEVEL_8.contains(&known.name) {
+            super::require_level_8(context, &format!("extension \"{name}\""))?;
+        }
+        if let Some(required) = missing_requirement(catalog, &name) {
+            let message = format!("required extension \"{required}\" is not installed");
+            let hint = "Use CREATE EXTENSION ... CASCADE to install required extensions too.";
+            return Err(Error::new(state::UNDEFINED_OBJECT, message).hint(hint).into());
         }
         let schema = match schema {
             Some(schema) => {
@@ -65,6 +92,9 @@ pub(super) fn drop(
     cascade: bool,
 ) -> Result<()> {
     context.change_catalog(|context, catalog| {
+        // An extension goes before the one that it requires.
+        let mut names = Vec::from_iter(names);
+        names.sort_by_key(|name| required_by(name.last()).is_none());
         names.iter().try_for_each(|name| drop_one(context, catalog, name, if_exists, cascade))
     })
 }
@@ -89,6 +119,12 @@ fn drop_one(
         }
         return Err(missing(&name).into());
     };
+    let mut all = catalog.extensions.values().map(|extension| &extension.name);
+    if let Some(other) = all.find(|other| required_by(other) == Some(&name)).cloned() {
+        let line = (format!("extension {other}"), format!("extension {name}"));
+        settle_dependents(context, &line.1.clone(), &[line], cascade)?;
+        drop_one(context, catalog, &Name::new(&[&other]), false, cascade)?;
+    }
     let types: Vec<u32> = types_of(&name).collect();
     user_types::drop_users(context, catalog, &types, &format!("extension {name}"), cascade)?;
     if let Some(index) = super::indexes::inverted::needing(catalog, &name) {

@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use sql_syntax::Parentheses;
 use sql_syntax::tree::ExprKind;
-use sql_types::functions::extensions::{armor, citext, hstore, unaccent};
+use sql_types::functions::extensions::{armor, citext, fuzzy_match, hstore, unaccent};
 use sql_types::identifier::quoted;
 use sql_types::value::data_type::{DataType, oid::*};
 use sql_types::value::datum::Datum;
 use sql_types::value::text_form::input;
-use sql_types::{ltree, vector};
+use sql_types::{cube, ltree, vector};
 
 use super::{Function, cryptography, distance, function, trigram, uuid};
 use crate::bind::builtins;
@@ -291,6 +291,9 @@ pub(crate) fn extension_of(function: &Function) -> Option<&'static str> {
         () if holds(hstore::FUNCTIONS, function) => "hstore",
         () if holds(unaccent::FUNCTIONS, function) => "unaccent",
         () if holds(ltree::functions::FUNCTIONS, function) => "ltree",
+        () if holds(fuzzy_match::FUNCTIONS, function) => "fuzzystrmatch",
+        () if holds(cube::functions::FUNCTIONS, function) => "cube",
+        () if holds(cube::earth::FUNCTIONS, function) => "earthdistance",
         () if is_cryptographic() => "pgcrypto",
         () if holds(vector::functions::FUNCTIONS.as_flattened(), function) => "vector",
         () if holds(distance::FUNCTIONS, function) => "btree_gist",

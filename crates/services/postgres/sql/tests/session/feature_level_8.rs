@@ -34,3 +34,14 @@ fn definitions_with_newer_clauses() {
          when not matched by source then delete; end",
     ]);
 }
+
+#[test]
+fn extensions_and_their_functions() {
+    need_level_8(&[
+        "create extension fuzzystrmatch",
+        "create extension earthdistance cascade",
+        "create extension tsm_system_rows",
+        "create index on t (soundex(b))",
+        "alter table t add check (cube_dim(cube(a)) = 1)",
+    ]);
+}

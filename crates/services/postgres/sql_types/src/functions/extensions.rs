@@ -2,5 +2,6 @@
 
 pub mod armor;
 pub mod citext;
+pub mod fuzzy_match;
 pub mod hstore;
 pub mod unaccent;

@@ -13,6 +13,7 @@ use super::range;
 use super::text_form::{Forms, to_text};
 use super::transaction_snapshot::TransactionSnapshot;
 use super::zoned_time::ZonedTime;
+use crate::cube;
 use crate::error::{Error, state};
 use crate::geometry::{self, is_geometric};
 use crate::vector;
@@ -57,6 +58,7 @@ pub fn write(value: &Datum, data_type: DataType, forms: &Forms<'_>, out: &mut Ve
         }
         (Datum::Bytes(bytes), oid::TSVECTOR) => crate::search::vector::write_binary(bytes, out),
         (Datum::Bytes(bytes), oid::TSQUERY) => crate::search::query::write_binary(bytes, out),
+        (_, oid::CUBE | oid::EARTH) => cube::write_binary(value, out),
         (_, oid::VECTOR | oid::HALFVEC) => vector::write_binary(value, data_type.oid, out),
         (_, oid::PG_SNAPSHOT | oid::TXID_SNAPSHOT) => {
             TransactionSnapshot::of(value).write_binary(out)
@@ -194,6 +196,9 @@ fn read_value(bytes: &[u8], data_type: DataType, forms: &Forms<'_>) -> Result<Da
         oid::BIT | oid::VARBIT => super::bits::read_binary(bytes).ok_or_else(bad)?,
         oid::VECTOR | oid::HALFVEC => {
             vector::read_binary(bytes, data_type.oid).ok_or_else(bad)??
+        }
+        oid::CUBE | oid::EARTH => {
+            cube::cast(&cube::read_binary(bytes).ok_or_else(bad)?, data_type.oid)?
         }
         kind if is_geometric(kind) => geometry::read_binary(bytes, data_type).ok_or_else(bad)?,
         oid::JSONPATH | oid::LTREE | oid::LQUERY | oid::LTXTQUERY => {

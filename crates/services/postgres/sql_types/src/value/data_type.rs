@@ -105,6 +105,8 @@ pub mod oid {
     pub const LTREE: u32 = 16_008;
     pub const LQUERY: u32 = 16_010;
     pub const LTXTQUERY: u32 = 16_012;
+    pub const CUBE: u32 = 16_014;
+    pub const EARTH: u32 = 16_016;
     /// Numbers from here on belong to what users create.
     pub const FIRST_USER: u32 = 16_384;
 }

@@ -9,7 +9,7 @@ use super::range;
 use super::text_form::Forms;
 use super::zoned_time::ZonedTime;
 use crate::error::{Error, state};
-use crate::{geometry, vector};
+use crate::{cube, geometry, vector};
 
 /// How freely `from` becomes `to`; `None` if this is no cast of such a type.
 pub(super) fn strictness(from: u32, to: u32) -> Option<Strictness> {
@@ -21,6 +21,7 @@ pub(super) fn strictness(from: u32, to: u32) -> Option<Strictness> {
         (oid::TIME, oid::TIMETZ) | (oid::MACADDR, oid::MACADDR8) => Implicit,
         (oid::TIMETZ, oid::TIME) | (oid::TIMESTAMPTZ, oid::TIMETZ) => Assignment,
         (oid::MACADDR8, oid::MACADDR) => Implicit,
+        (oid::CUBE, oid::EARTH) | (oid::EARTH, oid::CUBE) => Implicit,
         _ if range::multirange_of(from) == Some(to) => Strictness::Explicit,
         _ => return vector::strictness(from, to).or(geometry::strictness(from, to)),
     })
@@ -40,6 +41,9 @@ pub(super) fn cast(
         (oid::HSTORE, oid::JSON, Datum::Json(json)) => Datum::text(json.text()),
         (from, to, _) if vector::strictness(from, to).is_some() => {
             return Some(vector::cast(value, from, to));
+        }
+        (from, to, _) if cube::is_cube(from) && cube::is_cube(to) => {
+            return Some(cube::cast(value, to));
         }
         (_, to, _) if geometry::is_geometric(to) => geometry::cast(value, to),
         _ if range::multirange_of(from.oid) == Some(to.oid) => {

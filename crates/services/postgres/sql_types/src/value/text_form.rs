@@ -117,6 +117,7 @@ pub fn input(text: &str, data_type: DataType, forms: &Forms<'_>) -> Result<Datum
         oid::MACADDR | oid::MACADDR8 => super::mac_address::read_text(text, data_type)?,
         oid::VECTOR | oid::HALFVEC => vector::read_text(text, data_type)?,
         oid::LTREE | oid::LQUERY | oid::LTXTQUERY => ltree::read_text(text, data_type.oid)?,
+        oid::CUBE | oid::EARTH => crate::cube::read_text(text, data_type.oid)?,
         oid::POINT | oid::BOX | oid::CIRCLE => geometry::read_text(text, data_type)?,
         oid::TIMETZ => read_zoned_time(text, forms)?,
         oid::TSVECTOR => crate::search::vector::read_text(text)?,
@@ -397,6 +398,7 @@ pub(super) fn write<E>(
         Datum::Bytes(bytes) if data_type.oid == oid::TID => super::row_key::write_text(bytes, out),
         Datum::Bytes(bytes) => match data_type.oid {
             oid::VECTOR | oid::HALFVEC => vector::write_text(value, data_type.oid, out),
+            oid::CUBE | oid::EARTH => crate::cube::write_text(value, forms.style, out),
             oid::LQUERY | oid::LTXTQUERY => out.extend_from_slice(bytes),
             kind if geometry::is_geometric(kind) => {
                 geometry::write_text(bytes, kind, forms.style, out)

@@ -3,6 +3,8 @@
 //! The same seed selects the same rows under every plan, and a larger percentage selects a
 //! superset. Without REPEATABLE, each run of the statement draws a seed. SYSTEM selects the
 //! blocks of a large table (`execute::Blocks`), and the planner then reads only those.
+//!
+//! SYSTEM_ROWS is no filter: it returns the rows that have drawn the lowest random numbers.
 
 use std::sync::Arc;
 
@@ -18,11 +20,12 @@ use crate::bind::place::Place;
 use crate::bind::system_columns::ROW_KEY;
 use crate::bind::{Binder, Typed};
 use crate::catalog::Relation;
+use crate::catalog::extensions::SYSTEM_ROWS;
 use crate::context::Context;
 use crate::execute::{Blocks, is_selected};
 use crate::functions::{Body, Function};
 use crate::outcome::{Fail, Result, refuse};
-use crate::plan::{Access, Call, Expr, Node, Signature, Subquery, SubqueryKind};
+use crate::plan::{Access, Call, Expr, Node, Signature, SortKey, Subquery, SubqueryKind};
 
 const INVALID_ARGUMENT: SqlState = SqlState("2202H");
 const INVALID_SEED: SqlState = SqlState("2202G");
@@ -41,6 +44,10 @@ static SELECTS_BLOCK: Function =
 /// Takes a storage, and returns its blocks. No query can call it.
 static BLOCKS: Function = Function::new("sample_blocks", &[], oid::BYTEA, Body::OfSession(blocks));
 
+/// Takes a number of rows, and returns it if it is valid. No query can call it.
+static SIZE: Function =
+    Function::new("sample_size", &[], oid::INT8, Body::OfSession(size)).lenient();
+
 impl Binder<'_> {
     pub(in crate::bind) fn sampled_table(
         &mut self,
@@ -58,6 +65,11 @@ impl Binder<'_> {
     /// Filters the rows of a table. They are identified by their keys, or without keys by all their
     /// values.
     pub(in crate::bind) fn sampled(&mut self, source: Source, clause: &Sample) -> Result<Source> {
+        if clause.method.last() == "system_rows"
+            && self.catalog()?.extension_named(SYSTEM_ROWS).is_some()
+        {
+            return self.random_rows(source, clause);
+        }
         let percent = percentage(clause)?;
         let percent = self.once(|binder| binder.argument(percent, oid::FLOAT4, "TABLESAMPLE"))?;
         let seed = self.once(|binder| match &clause.seed {
@@ -85,6 +97,24 @@ impl Binder<'_> {
         // The first condition needs no row, so it also fails for an empty table.
         let condition = Expr::And(vec![call(&IS_VALID, arguments), selects]);
         Ok(Source::new(source.node.filtered(condition), source.columns))
+    }
+
+    fn random_rows(&mut self, source: Source, clause: &Sample) -> Result<Source> {
+        if clause.seed.is_some() {
+            let message = "tablesample method system_rows does not support REPEATABLE";
+            return refuse(state::FEATURE_NOT_SUPPORTED, message);
+        }
+        let count = only_argument(clause)?;
+        let count = self.in_scope(Vec::new(), |it| it.argument(count, oid::INT8, "TABLESAMPLE"))?;
+        let count = Some(call(&SIZE, vec![Typed::new(count, oid::INT8)]));
+        let width = source.columns.len();
+        let own = || (0..width).map(Expr::Column);
+        let values = own().chain([self.call("random", Vec::new())?.expr]).collect();
+        let input = Arc::new(Node::Project { input: Arc::new(source.node), values });
+        let keys = vec![SortKey::ascending(Expr::Column(width))];
+        let input = Arc::new(Node::Sort { input, keys, presorted: 0 });
+        let input = Arc::new(Node::Limit { input, offset: None, count, ties: Vec::new() });
+        Ok(Source::new(Node::Project { input, values: own().collect() }, source.columns))
     }
 
     fn argument(&mut self, value: &Ast, wanted: u32, clause: &'static str) -> Result<Expr> {
@@ -137,10 +167,14 @@ fn percentage(clause: &Sample) -> Result<&Ast> {
         let message = format!("tablesample method {name} does not exist");
         return refuse(state::UNDEFINED_OBJECT, message);
     }
+    only_argument(clause)
+}
+
+fn only_argument(clause: &Sample) -> Result<&Ast> {
     match &clause.arguments[..] {
-        [percent] => Ok(percent),
+        [only] => Ok(only),
         others => {
-            let count = others.len();
+            let (name, count) = (clause.method.parts().join("."), others.len());
             let message = format!("tablesample method {name} requires 1 argument, not {count}");
             refuse(INVALID_ARGUMENT, message)
         }
@@ -149,10 +183,17 @@ fn percentage(clause: &Sample) -> Result<&Ast> {
 
 fn call(function: &'static Function, values: Vec<Typed>) -> Expr {
     let (arguments, types) = values.into_iter().map(|one| (one.expr, one.data_type)).unzip();
-    let result =
-        if std::ptr::eq(function, &BLOCKS) { DataType::plain(oid::BYTEA) } else { DataType::BOOL };
+    let result = DataType::plain(function.result);
     let signature = Signature { arguments: types, result, spreads: false };
     Expr::Call(Box::new(Call { function, arguments, signature }))
+}
+
+fn size(_: &mut Context, arguments: &[Datum], _: &Signature) -> Result<Datum> {
+    match arguments[0].as_int() {
+        None => refuse(INVALID_ARGUMENT, "TABLESAMPLE parameter cannot be null"),
+        Some(..0) => refuse(INVALID_ARGUMENT, "sample size must not be negative"),
+        Some(rows) => Ok(Datum::Int(rows)),
+    }
 }
 
 fn is_valid(_: &mut Context, arguments: &[Datum], _: &Signature) -> Result<Datum> {

@@ -147,17 +147,20 @@ pub(super) fn alter_schema(parser: &mut Parser<'_>) -> Result<Definition> {
     }
 }
 
-/// Each extension has one version, and needs no other.
+/// Each extension has one version.
 pub(super) fn create_extension(parser: &mut Parser<'_>) -> Result<Definition> {
     parser.expect("extension")?;
     let (if_not_exists, name, mut schema) = (if_not_exists(parser), parser.ident()?, None);
+    let mut cascade = false;
     parser.take("with");
     loop {
         match parser.take_any(&["schema", "version", "cascade"]) {
             Some("schema") => schema = Some(parser.ident()?),
             Some("version") => _ = option_value(parser)?,
-            Some(_) => {}
-            None => return Ok(Definition::CreateExtension { name, if_not_exists, schema }),
+            Some(_) => cascade = true,
+            None => {
+                return Ok(Definition::CreateExtension { name, if_not_exists, schema, cascade });
+            }
         }
     }
 }
