@@ -27,6 +27,7 @@ pub(crate) mod precedence;
 mod relations;
 pub(crate) mod routine;
 pub(crate) mod routine_text;
+pub(crate) mod search;
 pub(crate) mod shared_names;
 mod stale_rows;
 mod storage;
@@ -96,6 +97,7 @@ pub(crate) struct Catalog {
     pub(crate) enums: Descriptors<Enum>,
     pub(crate) domains: Descriptors<Domain>,
     pub(crate) collations: Descriptors<collations::Collation>,
+    pub(crate) search_configurations: Descriptors<search::SearchConfiguration>,
     pub(crate) routines: Descriptors<Routine>,
     pub(crate) extensions: BTreeMap<u32, Extension>,
     pub(crate) default_privileges: BTreeMap<u32, DefaultPrivileges>,

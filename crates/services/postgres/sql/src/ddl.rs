@@ -25,6 +25,7 @@ mod rebuild;
 mod renames;
 mod routines;
 mod schemas;
+mod search;
 mod sequences;
 mod shards;
 mod temporary_views;
@@ -163,6 +164,12 @@ fn define_type_or_code(context: &mut Context, definition: &Definition) -> Result
             collations::create(context, name, *if_not_exists, source)
         }
         Definition::AlterCollation { name, change } => collations::alter(context, name, change),
+        Definition::CreateSearchConfiguration { name, source } => {
+            search::create(context, name, source)
+        }
+        Definition::AlterSearchConfiguration { name, change } => {
+            search::alter(context, name, change)
+        }
         Definition::CreateRoutine(create) => routines::create(context, create),
         Definition::AlterRoutine { kind, routine, change } => {
             routines::alter(context, *kind, routine, change)

@@ -29,7 +29,7 @@ pub use self::server::{PostgresVersion, Server};
 use crate::SqlState;
 use crate::catalog::collations::Locale;
 
-const SEARCH_LANGUAGE: &str = "default_text_search_config";
+pub(crate) const SEARCH_LANGUAGE: &str = "default_text_search_config";
 
 pub(crate) const SIMILARITY: &str = "pg_trgm.similarity_threshold";
 pub(crate) const WORD_SIMILARITY: &str = "pg_trgm.word_similarity_threshold";
@@ -394,7 +394,7 @@ impl Settings {
         let similarity_threshold = value(SIMILARITY).trim().parse().unwrap_or(0.0);
         let has_snapshot_isolation = value(REPEATABLE_READ) == "snapshot";
         let route = SessionRoute::named(value("quorate.route"));
-        self.searches_english = value(SEARCH_LANGUAGE).ends_with("english");
+        self.searches_english = value(SEARCH_LANGUAGE) == "pg_catalog.english";
         self.route = route;
         self.has_snapshot_isolation = has_snapshot_isolation;
         (self.default_isolation, self.default_read_only) = (isolation, is_read_only);
@@ -476,50 +476,51 @@ fn checked(known: &Known, value: &str, before: &str) -> Result<String, Error> {
 
 fn checked_text(name: &str, value: &str, before: &str) -> Result<String, Error> {
     let lower = value.to_ascii_lowercase();
-    let valid = match name {
-        "TimeZone" => {
-            // A number counts the hours east of Greenwich, other than in a name such as `UTC+3`.
-            let hours = value.trim().parse::<f64>().ok().filter(|hours| hours.abs() < 24.0);
-            let fixed = hours.map(|hours| (hours * 3600.0).round() as i64);
-            return fixed
-                .map_or_else(|| Zone::named(value), Zone::fixed)
-                .map(|zone| zone.name().to_owned())
-                .ok_or_else(|| invalid(name, value));
-        }
-        "client_encoding" => {
-            let plain: String = lower.chars().filter(char::is_ascii_alphanumeric).collect();
-            if ["utf8", "unicode", "sqlascii"].contains(&plain.as_str()) {
-                return Ok(if plain == "sqlascii" { "SQL_ASCII" } else { "UTF8" }.to_owned());
+    let valid =
+        match name {
+            "TimeZone" => {
+                // A number counts the hours east of Greenwich, other than in a name such as `UTC+3`.
+                let hours = value.trim().parse::<f64>().ok().filter(|hours| hours.abs() < 24.0);
+                let fixed = hours.map(|hours| (hours * 3600.0).round() as i64);
+                return fixed
+                    .map_or_else(|| Zone::named(value), Zone::fixed)
+                    .map(|zone| zone.name().to_owned())
+                    .ok_or_else(|| invalid(name, value));
             }
-            return Err(invalid(name, value).hint("Only UTF8 is served."));
-        }
-        "DateStyle" => {
-            return date_style(value, before).ok_or_else(|| invalid(name, value));
-        }
-        SEARCH_LANGUAGE => {
-            let found = sql_types::search::configuration_named(value);
-            let found = found.map_err(|_| invalid(name, value))?;
-            return Ok(format!("pg_catalog.{}", found.name()));
-        }
-        "IntervalStyle" => {
-            ["postgres", "postgres_verbose", "sql_standard", "iso_8601"].contains(&lower.as_str())
-        }
-        "session_replication_role" => ["origin", "replica", "local"].contains(&lower.as_str()),
-        SIMILARITY | WORD_SIMILARITY | STRICT_WORD_SIMILARITY => {
-            lower.trim().parse::<f64>().is_ok_and(|share| (0.0..=1.0).contains(&share))
-        }
-        PLAN_CHOICE => PlanChoice::named(&lower).is_some(),
-        REPEATABLE_READ if !["serializable", "snapshot"].contains(&lower.as_str()) => {
-            return Err(invalid(name, value).hint("Available values: serializable, snapshot."));
-        }
-        REPEATABLE_READ => true,
-        "bytea_output" => ["hex", "escape"].contains(&lower.as_str()),
-        "default_transaction_isolation" | "transaction_isolation" => {
-            ["read committed", "read uncommitted", "repeatable read", "serializable"]
-                .contains(&lower.as_str())
-        }
-        _ => return Ok(value.to_owned()),
-    };
+            "client_encoding" => {
+                let plain: String = lower.chars().filter(char::is_ascii_alphanumeric).collect();
+                if ["utf8", "unicode", "sqlascii"].contains(&plain.as_str()) {
+                    return Ok(if plain == "sqlascii" { "SQL_ASCII" } else { "UTF8" }.to_owned());
+                }
+                return Err(invalid(name, value).hint("Only UTF8 is served."));
+            }
+            "DateStyle" => {
+                return date_style(value, before).ok_or_else(|| invalid(name, value));
+            }
+            SEARCH_LANGUAGE => {
+                // `Context::check_setting` looks for the configuration of a user.
+                let found = sql_types::search::configuration_named(value);
+                return Ok(found
+                    .map_or_else(|_| value.to_owned(), |it| format!("pg_catalog.{}", it.name())));
+            }
+            "IntervalStyle" => ["postgres", "postgres_verbose", "sql_standard", "iso_8601"]
+                .contains(&lower.as_str()),
+            "session_replication_role" => ["origin", "replica", "local"].contains(&lower.as_str()),
+            SIMILARITY | WORD_SIMILARITY | STRICT_WORD_SIMILARITY => {
+                lower.trim().parse::<f64>().is_ok_and(|share| (0.0..=1.0).contains(&share))
+            }
+            PLAN_CHOICE => PlanChoice::named(&lower).is_some(),
+            REPEATABLE_READ if !["serializable", "snapshot"].contains(&lower.as_str()) => {
+                return Err(invalid(name, value).hint("Available values: serializable, snapshot."));
+            }
+            REPEATABLE_READ => true,
+            "bytea_output" => ["hex", "escape"].contains(&lower.as_str()),
+            "default_transaction_isolation" | "transaction_isolation" => {
+                ["read committed", "read uncommitted", "repeatable read", "serializable"]
+                    .contains(&lower.as_str())
+            }
+            _ => return Ok(value.to_owned()),
+        };
     if valid { Ok(lower) } else { Err(invalid(name, value)) }
 }
 

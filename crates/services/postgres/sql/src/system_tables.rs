@@ -184,7 +184,7 @@ fn rows(
         "quorate_shard_sizes" => shards::sizes(context, &catalog, &mut table)?,
         "pg_am" => access_methods(&catalog, &mut table),
         "pg_proc" => functions::procedures(&catalog, &mut table),
-        name if name.starts_with("pg_ts_") => search::rows(&mut table),
+        name if name.starts_with("pg_ts_") => search::rows(&catalog, &mut table),
         "pg_aggregate" => functions::aggregates(&catalog, &mut table),
         "pg_trigger" => functions::triggers(&catalog, &mut table),
         "pg_cast" => builtins::casts(&catalog, &mut table),

@@ -6,6 +6,7 @@ mod access;
 mod databases;
 mod grammar;
 mod routines;
+mod search;
 mod tables;
 mod user_types;
 
@@ -13,6 +14,7 @@ pub use self::access::*;
 pub use self::databases::*;
 pub(crate) use self::grammar::parse;
 pub use self::routines::*;
+pub use self::search::*;
 pub use self::tables::*;
 pub use self::user_types::*;
 use crate::tree::{Expr, Ident, Name, Query, TypeName};
@@ -73,6 +75,14 @@ pub enum Definition {
     AlterCollation {
         name: Name,
         change: CollationChange,
+    },
+    CreateSearchConfiguration {
+        name: Name,
+        source: SearchSource,
+    },
+    AlterSearchConfiguration {
+        name: Name,
+        change: SearchChange,
     },
     CreateRoutine(Box<CreateRoutine>),
     AlterRoutine {
@@ -158,6 +168,8 @@ impl Definition {
             Self::AlterDomain { .. } => "ALTER DOMAIN",
             Self::CreateCollation { .. } => "CREATE COLLATION",
             Self::AlterCollation { .. } => "ALTER COLLATION",
+            Self::CreateSearchConfiguration { .. } => "CREATE TEXT SEARCH CONFIGURATION",
+            Self::AlterSearchConfiguration { .. } => ObjectKind::SearchConfiguration.alter_tag(),
             Self::CreateRoutine(create) if create.is_procedure => "CREATE PROCEDURE",
             Self::CreateRoutine(create) if create.aggregate.is_some() => "CREATE AGGREGATE",
             Self::CreateRoutine(_) => "CREATE FUNCTION",
@@ -205,6 +217,7 @@ pub enum ObjectKind {
     Type,
     Domain,
     Collation,
+    SearchConfiguration,
     Extension,
     Changefeed,
     Database,
@@ -237,6 +250,11 @@ impl ObjectKind {
             Self::Type => ["type", "ALTER TYPE", "DROP TYPE"],
             Self::Domain => ["domain", "ALTER DOMAIN", "DROP DOMAIN"],
             Self::Collation => ["collation", "ALTER COLLATION", "DROP COLLATION"],
+            Self::SearchConfiguration => [
+                "text search configuration",
+                "ALTER TEXT SEARCH CONFIGURATION",
+                "DROP TEXT SEARCH CONFIGURATION",
+            ],
             Self::Extension => ["extension", "ALTER EXTENSION", "DROP EXTENSION"],
             Self::Changefeed => ["changefeed", "ALTER CHANGEFEED", "DROP CHANGEFEED"],
             Self::Database => ["database", "ALTER DATABASE", "DROP DATABASE"],

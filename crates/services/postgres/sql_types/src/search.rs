@@ -7,6 +7,7 @@ pub mod document;
 pub mod headline;
 pub mod headline_options;
 pub mod json_texts;
+pub mod mapping;
 pub mod matching;
 pub mod query;
 pub mod query_text;

@@ -58,6 +58,9 @@ impl Catalog {
             of_type(domain.name.as_str(), domain.schema, &domain.access)
         } else if let Some(one) = self.collations.get(&oid) {
             other(ObjectKind::Type, "collation", one.name.as_str(), Some(one.schema), &one.access)
+        } else if let Some(one) = self.search_configurations.get(&oid) {
+            let noun = "text search configuration";
+            other(ObjectKind::Type, noun, one.name.as_str(), Some(one.schema), &one.access)
         } else {
             self.routines.get(&oid).map(|routine| routine.securable())
         }
@@ -65,6 +68,7 @@ impl Catalog {
 
     pub(crate) fn securable_oids(&self) -> impl Iterator<Item = u32> {
         let types = self.collations.keys().chain(self.enums.keys()).chain(self.domains.keys());
+        let types = self.search_configurations.keys().chain(types);
         let others = self.relations.keys().chain(self.routines.keys());
         self.schemas.keys().chain(types).chain(others).copied()
     }
@@ -93,6 +97,7 @@ impl Catalog {
                 .map(|one| one.oid)
                 .collect(),
             changed(&before.collations, &self.collations),
+            changed(&before.search_configurations, &self.search_configurations),
             changed(&before.enums, &self.enums),
             changed(&before.domains, &self.domains),
             changed(&before.relations, &self.relations),
@@ -119,6 +124,8 @@ impl Catalog {
             Arc::make_mut(domain).access = access;
         } else if let Some(collation) = self.collations.get_mut(&oid) {
             Arc::make_mut(collation).access = access;
+        } else if let Some(configuration) = self.search_configurations.get_mut(&oid) {
+            Arc::make_mut(configuration).access = access;
         } else if let Some(routine) = self.routines.get_mut(&oid) {
             Arc::make_mut(routine).access = access;
         }

@@ -3,6 +3,7 @@
 use sql_syntax::tree::{Name, TypeName};
 use sql_types::error::{Error, state};
 use sql_types::geometry::is_geometric;
+use sql_types::search::configuration_named;
 use sql_types::value::cast::{Strictness, strictness};
 use sql_types::value::composite::relation_within;
 use sql_types::value::data_type::{
@@ -223,7 +224,8 @@ impl Binder<'_> {
         // What a text names may change, and so may the client's time zone.
         let names_object = sql_types::value::data_type::category(to.oid) == 'E'
             || sql_types::value::cast::names_object(element_of(to.oid).unwrap_or(to.oid))
-                && !matches!(element_of(to.oid).unwrap_or(to.oid), oid::OID | oid::REGCONFIG);
+                && element_of(to.oid).unwrap_or(to.oid) != oid::OID
+                && !(to.oid == oid::REGCONFIG && configuration_named(text).is_ok());
         let mut text = text;
         let now;
         if names_object {

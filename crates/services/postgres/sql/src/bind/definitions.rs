@@ -145,7 +145,10 @@ pub(crate) fn objects_of_policy(
     let catalog = context.catalog()?;
     let definition = Definition::bind_text(context, Site::Policy(table), table.schema, text)?;
     let securable = |object| match object {
-        Object::Relation(oid) | Object::Routine(oid) | Object::Collation(oid) => Some(oid),
+        Object::Relation(oid)
+        | Object::Routine(oid)
+        | Object::Collation(oid)
+        | Object::SearchConfiguration(oid) => Some(oid),
         Object::Type(kind) => catalog.securable_of_type(kind).map(|found| found.oid),
         Object::Column(..) | Object::Key(..) | Object::Extension(_) => None,
     };

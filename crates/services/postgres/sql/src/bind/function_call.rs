@@ -420,6 +420,12 @@ impl Binder<'_> {
             .map(|(value, wanted)| self.coerce(value, wanted, Strictness::Implicit));
         let arguments = coerced.collect::<Result<Vec<Expr>>>()?;
         self.has_effects |= function.is_volatile();
+        // A parameter may name the configuration of a user.
+        if function.argument(0) == Some(oid::REGCONFIG)
+            && !matches!(arguments[0], Expr::Constant(_))
+        {
+            self.catalog()?;
+        }
         // What depends on names has to be planned again when they change.
         if !function.is_immutable() && functions::needs_catalog(function) {
             self.catalog()?;

@@ -18,6 +18,7 @@ use super::change_log::ChangeLog;
 use super::collations::{Collation, keep_byte_order_in};
 use super::databases::{DEFAULT_DATABASE, TEMPLATE_DATABASE};
 use super::origin::Origin;
+use super::search::SearchConfiguration;
 use super::{
     Catalog, CatalogCache, Descriptors, Difference, Domain, Enum, Extension, Index, Link, PUBLIC,
     Relation, RelationKind, Routine, Schema, differences,
@@ -106,6 +107,7 @@ enum Descriptor {
     Extension(Extension),
     Domain(Domain),
     Collation(Collation),
+    SearchConfiguration(SearchConfiguration),
     DefaultPrivileges(DefaultPrivileges),
     Origin(Origin),
 }
@@ -142,6 +144,7 @@ impl Descriptor {
             | Self::Extension(_)
             | Self::Domain(_)
             | Self::Collation(_)
+            | Self::SearchConfiguration(_)
             | Self::Origin(_)
             | Self::DefaultPrivileges(_) => false,
         }
@@ -269,6 +272,9 @@ impl Catalog {
             }
             Descriptor::Extension(entry) => _ = self.extensions.insert(entry.oid, entry),
             Descriptor::Domain(entry) => _ = self.domains.insert(entry.oid, Arc::new(entry)),
+            Descriptor::SearchConfiguration(entry) => {
+                self.search_configurations.insert(entry.oid, Arc::new(entry));
+            }
             Descriptor::Collation(entry) => _ = self.collations.insert(entry.oid, Arc::new(entry)),
         }
         Ok(())
@@ -291,6 +297,7 @@ impl Catalog {
 
         add(&mut self.domains, &other.domains, oid);
         add(&mut self.collations, &other.collations, oid);
+        add(&mut self.search_configurations, &other.search_configurations, oid);
         self.extensions.extend(other.extensions.get(&oid).map(|one| (oid, one.clone())));
         let defaults = other.default_privileges.get(&oid);
         self.default_privileges.extend(defaults.map(|one| (oid, one.clone())));
@@ -306,6 +313,7 @@ impl Catalog {
         self.extensions.remove(&oid);
         self.domains.remove(&oid);
         self.collations.remove(&oid);
+        self.search_configurations.remove(&oid);
         self.default_privileges.remove(&oid);
     }
 
@@ -323,6 +331,7 @@ impl Catalog {
             || is_replaced(&before.enums, &self.enums)
             || is_replaced(&before.domains, &self.domains)
             || is_replaced(&before.collations, &self.collations)
+            || is_replaced(&before.search_configurations, &self.search_configurations)
             || before.extensions != self.extensions
             || (differences(&before.relations, &self.relations).iter())
                 .any(|one| one.old.is_some_and(is_type));
@@ -499,6 +508,11 @@ fn changes(before: &Catalog, after: &Catalog) -> Vec<(u32, Option<Descriptor>)> 
     add_shared(&mut changes, [&before.collations, &after.collations], |one| {
         Descriptor::Collation(one.clone())
     });
+    add_shared(
+        &mut changes,
+        [&before.search_configurations, &after.search_configurations],
+        |one| Descriptor::SearchConfiguration(one.clone()),
+    );
     let mut add = |oid, descriptor| changes.push((oid, Some(descriptor)));
     for (oid, defaults) in &after.default_privileges {
         if before.default_privileges.get(oid) != Some(defaults) {
@@ -518,6 +532,7 @@ fn numbers(catalog: &Catalog) -> impl Iterator<Item = &u32> {
     let types = catalog.enums.keys().chain(catalog.domains.keys());
     let others = catalog.routines.keys().chain(catalog.extensions.keys());
     let others = others.chain(catalog.default_privileges.keys()).chain(catalog.collations.keys());
+    let others = others.chain(catalog.search_configurations.keys());
     let others = others.chain(catalog.origin.as_ref().map(|origin| &origin.oid));
     catalog.schemas.keys().chain(catalog.relations.keys()).chain(types).chain(others)
 }

@@ -4,9 +4,12 @@ use std::sync::Arc;
 
 use sql_transactions::Check;
 use sql_types::error::{Error, state};
+use sql_types::search::configuration_named;
+use sql_types::search::dictionaries::Configuration;
 
 use super::Context;
 use crate::catalog::databases::{Databases, TEMPLATE_DATABASE, refuse_if_renamed};
+use crate::catalog::search::AnyConfiguration;
 use crate::catalog::{self, Catalog, Relation};
 use crate::outcome::{Fail, Result};
 use crate::settings::Settings;
@@ -60,6 +63,26 @@ impl Context {
                 Ok(None)
             }
             bound => bound.map(Some),
+        }
+    }
+
+    /// A built-in configuration needs no catalog, and so no snapshot.
+    pub(crate) fn search_configuration(&mut self, oid: i64) -> Result<AnyConfiguration> {
+        let number = u32::try_from(oid).unwrap_or(0);
+        if let Some(builtin) = Configuration::numbered(number) {
+            return Ok(AnyConfiguration::Builtin(builtin));
+        }
+        let found = self.catalog()?.search_configurations.get(&number).cloned();
+        found.map(AnyConfiguration::OfUser).ok_or_else(|| {
+            let message = format!("cache lookup failed for text search configuration {oid}");
+            Error::new(state::UNDEFINED_OBJECT, message).into()
+        })
+    }
+
+    pub(crate) fn search_configuration_named(&mut self, name: &str) -> Result<AnyConfiguration> {
+        match configuration_named(name) {
+            Ok(builtin) => Ok(AnyConfiguration::Builtin(builtin)),
+            Err(_) => Ok(self.catalog()?.configuration_named(name, &self.settings.search_path)?),
         }
     }
 

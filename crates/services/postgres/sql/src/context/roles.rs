@@ -16,9 +16,10 @@ use crate::access::{
 };
 use crate::catalog::{ConstraintKind, Relation};
 use crate::limits;
-use crate::outcome::{Result, refuse};
+use crate::outcome::{Fail, Result, refuse};
 use crate::partitions::ancestors;
 use crate::settings::PostgresVersion::V17;
+use crate::settings::SEARCH_LANGUAGE;
 
 /// The feature level from which CREATEROLE can need the admin option.
 const ADMIN_OPTION_LEVEL: u32 = 8;
@@ -321,6 +322,13 @@ impl Context {
                 self.settings = own;
                 verified.map(drop)
             }
+            SEARCH_LANGUAGE => match self.search_configuration_named(value) {
+                Err(Fail::Error(error)) if error.code == state::UNDEFINED_OBJECT => {
+                    let message = format!("invalid value for parameter \"{name}\": \"{value}\"");
+                    refuse(state::INVALID_PARAMETER_VALUE, message)
+                }
+                found => found.map(drop),
+            },
             // It switches triggers and foreign keys off.
             "session_replication_role"
                 if value.eq_ignore_ascii_case("replica") && !self.principal()?.administers() =>

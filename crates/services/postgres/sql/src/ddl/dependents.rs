@@ -96,6 +96,7 @@ fn described(catalog: &Catalog, object: Object, path: &[String]) -> String {
     let named = |oid| catalog.securable(oid).map(|found| format!("{} {}", found.noun, found.name));
     let found = match object {
         Object::Relation(oid) | Object::Collation(oid) => named(oid),
+        Object::SearchConfiguration(oid) => Some(super::search::shown(catalog, oid, path)),
         Object::Column(oid, position) => catalog.relation(oid).and_then(|relation| {
             Some(format!("column {} of {}", relation.columns.get(position)?.name, named(oid)?))
         }),
@@ -240,6 +241,8 @@ fn dropped(before: &Catalog, after: &Catalog) -> impl Iterator<Item = Object> {
     gone.extend(types.map(Object::Type));
     gone.extend(missing(&before.routines, &after.routines).map(Object::Routine));
     gone.extend(missing(&before.collations, &after.collations).map(Object::Collation));
+    let configurations = missing(&before.search_configurations, &after.search_configurations);
+    gone.extend(configurations.map(Object::SearchConfiguration));
     let extensions = before.extensions.keys().filter(|oid| !after.extensions.contains_key(oid));
     gone.extend(extensions.copied().map(Object::Extension));
     gone.into_iter()

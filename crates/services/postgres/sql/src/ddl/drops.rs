@@ -33,6 +33,9 @@ pub(super) fn run(context: &mut Context, statement: &DropObjects) -> Result<()> 
         ObjectKind::Changefeed => {
             each.try_for_each(|name| changefeeds::drop_named(context, name, if_exists))
         }
+        ObjectKind::SearchConfiguration => {
+            each.try_for_each(|name| super::search::drop(context, name, if_exists))
+        }
         ObjectKind::Collation if !super::has_level_6(context)? => Ok(()),
         ObjectKind::Collation => {
             each.try_for_each(|name| collations::drop(context, name, if_exists, cascade))
@@ -605,6 +608,7 @@ fn drop_schema(
     let dependents = dependents.chain(types_inside).chain(functions).chain(extensions);
     let collations = catalog.collations.values().filter(|one| one.schema == oid);
     let dependents = dependents.chain(collations.map(|it| format!("collation {name}.{}", it.name)));
+    let dependents = dependents.chain(super::search::shown_in(catalog, oid, &path));
     let what = format!("schema {name}");
     let dependents: Vec<_> = dependents.map(|object| (object, what.clone())).collect();
     settle_dependents(context, &what, &dependents, cascade)?;
@@ -621,6 +625,7 @@ fn drop_schema(
     });
     catalog.domains.retain(|_, domain| domain.schema != oid);
     collations::drop_in_schema(context, catalog, oid)?;
+    catalog.search_configurations.retain(|_, configuration| configuration.schema != oid);
     catalog.schemas.remove(&oid);
     Ok(())
 }

@@ -6,7 +6,7 @@ use sql_types::error::{Error, state};
 use super::drops::{settle_dependents, still_needed};
 use super::{skipping, user_types};
 use crate::catalog::extensions::{
-    KNOWN, OF_LEVEL_8, PLPGSQL, STATEMENTS, find, installed, required_by, types_of,
+    KNOWN, OF_LEVEL_8, PLPGSQL, STATEMENTS, UNACCENT, find, installed, required_by, types_of,
 };
 use crate::catalog::{Catalog, Extension, PUBLIC};
 use crate::context::Context;
@@ -124,6 +124,9 @@ fn drop_one(
         let line = (format!("extension {other}"), format!("extension {name}"));
         settle_dependents(context, &line.1.clone(), &[line], cascade)?;
         drop_one(context, catalog, &Name::new(&[&other]), false, cascade)?;
+    }
+    if name == UNACCENT {
+        super::search::drop_users_of_unaccent(context, catalog, cascade)?;
     }
     let types: Vec<u32> = types_of(&name).collect();
     user_types::drop_users(context, catalog, &types, &format!("extension {name}"), cascade)?;

@@ -271,6 +271,7 @@ fn description(context: &mut Context, value: &Datum, column: i64) -> Result<Datu
         _ if catalog.enums.contains_key(&oid) => catalog.enums[&oid].comment.clone(),
         _ if catalog.domains.contains_key(&oid) => catalog.domains[&oid].comment.clone(),
         _ if catalog.collations.contains_key(&oid) => catalog.collations[&oid].comment.clone(),
+        _ if let Some(found) = catalog.search_configurations.get(&oid) => found.comment.clone(),
         _ if catalog.routines.contains_key(&oid) => {
             catalog.routines.get(&oid).and_then(|routine| routine.comment.clone())
         }

@@ -4,12 +4,14 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use sql_types::error::{Error, state};
+use sql_types::functions::extensions::unaccent;
 use sql_types::functions::operator::{document, elements};
 use sql_types::functions::set::record_fields;
-use sql_types::search::dictionaries::{Configuration, Dictionary};
+use sql_types::search::dictionaries::Dictionary;
 use sql_types::search::document::Document;
 use sql_types::search::headline::headline;
 use sql_types::search::headline_options::Options;
+use sql_types::search::mapping::place_of;
 use sql_types::search::matching::matches;
 use sql_types::search::query::{self, Node, Operator};
 use sql_types::search::query_text::{Lexemes, parse, parse_plain, parse_web};
@@ -21,9 +23,11 @@ use sql_types::value::datum::{Datum, Record};
 use sql_types::value::json_text;
 
 use super::{Function, function};
+use crate::catalog::search::AnyConfiguration;
 use crate::context::Context;
 use crate::outcome::{Result, refuse};
 use crate::plan::Signature;
+use crate::settings::SEARCH_LANGUAGE;
 
 pub(super) static FUNCTIONS: &[Function] = &[
     // Texts.
@@ -174,8 +178,7 @@ pub(super) static FUNCTIONS: &[Function] = &[
     })
     .stable(),
     function("ts_lexize", &[REGDICTIONARY, TEXT], 1009, |_, a, _| {
-        let lexeme = dictionary(&a[0])?.lexeme(a[1].as_text());
-        Ok(Datum::array(TEXT, lexeme.into_iter().map(Datum::text).collect()))
+        lexized(a[0].as_int().unwrap_or(0), a[1].as_text())
     }),
     function("ts_token_type", &[TEXT], RECORD, token_types).set(),
     function("ts_token_type", &[OID], RECORD, token_types).set(),
@@ -184,7 +187,11 @@ pub(super) static FUNCTIONS: &[Function] = &[
     function("ts_debug", &[TEXT], RECORD, |c, a, s| debugged(c, None, &a[0], s)).set().stable(),
     function("ts_debug", &[REGCONFIG, TEXT], RECORD, |c, a, s| debugged(c, Some(&a[0]), &a[1], s))
         .set(),
-    function("pg_ts_config_is_visible", &[OID], BOOL, |_, _, _| Ok(Datum::Bool(true))).stable(),
+    function("pg_ts_config_is_visible", &[OID], BOOL, |c, a, _| {
+        let oid = a[0].as_int().and_then(|oid| oid.try_into().ok()).unwrap_or(0);
+        Ok(Datum::Bool(c.catalog()?.is_configuration_visible(oid, &c.settings.search_path)))
+    })
+    .stable(),
     function("pg_ts_dict_is_visible", &[OID], BOOL, |_, _, _| Ok(Datum::Bool(true))).stable(),
     function("pg_ts_parser_is_visible", &[OID], BOOL, |_, _, _| Ok(Datum::Bool(true))).stable(),
     function("pg_ts_template_is_visible", &[OID], BOOL, |_, _, _| Ok(Datum::Bool(true))).stable(),
@@ -198,22 +205,30 @@ fn count(number: usize) -> Datum {
 }
 
 /// The configuration that a call names, or that of the session.
-fn configuration(context: &Context, given: Option<&Datum>) -> Result<Configuration> {
-    let Some(given) = given else {
-        let name = context.settings.get("default_text_search_config").unwrap_or_default();
-        return Ok(search::configuration_named(name)?);
-    };
-    let number = given.as_int().unwrap_or(0);
-    let found = u32::try_from(number).ok().and_then(Configuration::numbered);
-    let message = format!("cache lookup failed for text search configuration {number}");
-    Ok(found.ok_or_else(|| Error::new(state::UNDEFINED_OBJECT, message))?)
+fn configuration(context: &mut Context, given: Option<&Datum>) -> Result<AnyConfiguration> {
+    match given {
+        Some(given) => context.search_configuration(given.as_int().unwrap_or(0)),
+        None => {
+            let name = context.settings.get(SEARCH_LANGUAGE).unwrap_or_default().to_owned();
+            context.search_configuration_named(&name)
+        }
+    }
 }
 
-fn dictionary(given: &Datum) -> Result<Dictionary> {
-    let number = given.as_int().unwrap_or(0);
-    let found = u32::try_from(number).ok().and_then(Dictionary::numbered);
-    let message = format!("cache lookup failed for text search dictionary {number}");
-    Ok(found.ok_or_else(|| Error::new(state::UNDEFINED_OBJECT, message))?)
+/// What one dictionary makes of a word. NULL if `unaccent` finds nothing to change.
+fn lexized(dictionary: i64, word: &str) -> Result<Datum> {
+    let lexeme = match u32::try_from(dictionary).unwrap_or(0) {
+        unaccent::DICTIONARY => match unaccent::without_accents(word) {
+            same if same == word => return Ok(Datum::Null),
+            plain => Some(plain),
+        },
+        number if let Some(found) = Dictionary::numbered(number) => found.lexeme(word),
+        _ => {
+            let message = format!("cache lookup failed for text search dictionary {dictionary}");
+            return refuse(state::UNDEFINED_OBJECT, message);
+        }
+    };
+    Ok(Datum::array(TEXT, lexeme.into_iter().map(Datum::text).collect()))
 }
 
 /// There is one parser, named or numbered.
@@ -250,7 +265,7 @@ fn of_text(context: &mut Context, given: Option<&Datum>, text: &Datum) -> Result
     let configuration = configuration(context, given)?;
     context.charge(text.as_text().len() / BYTES_PER_STEP)?;
     let mut document = Document::default();
-    document.add(text.as_text(), configuration);
+    document.add(text.as_text(), configuration.mapping());
     Ok(document.builder.finish()?)
 }
 
@@ -270,7 +285,7 @@ fn of_json(
     kinds.collect(&*document(value)?, &mut texts);
     for text in texts {
         context.charge(1 + text.len() / BYTES_PER_STEP)?;
-        if vector.add(&text, configuration) {
+        if vector.add(&text, configuration.mapping()) {
             vector.separate();
         }
     }
@@ -295,10 +310,10 @@ fn to_query(context: &mut Context, arguments: &[Datum], form: Form) -> Result<Da
     let configuration = configuration(context, given)?;
     context.charge(text.len() / BYTES_PER_STEP)?;
     let query = match form {
-        Form::Query => parse(text, Lexemes::Of(configuration, Operator::Phrase)),
-        Form::Plain => parse_plain(text, configuration, Operator::And),
-        Form::Phrase => parse_plain(text, configuration, Operator::Phrase),
-        Form::Web => parse_web(text, configuration),
+        Form::Query => parse(text, Lexemes::Of(configuration.mapping(), Operator::Phrase)),
+        Form::Plain => parse_plain(text, configuration.mapping(), Operator::And),
+        Form::Phrase => parse_plain(text, configuration.mapping(), Operator::Phrase),
+        Form::Web => parse_web(text, configuration.mapping()),
     }?;
     if query.is_none() {
         let is_blank = match form {
@@ -404,7 +419,7 @@ fn text_headline(
     let text = arguments[0].as_text();
     context.charge(text.len() / BYTES_PER_STEP)?;
     let mut charge = |steps| context.work.charge(steps);
-    Ok(Datum::text(headline(text, configuration, query.as_ref(), &options, &mut charge)?))
+    Ok(Datum::text(headline(text, configuration.mapping(), query.as_ref(), &options, &mut charge)?))
 }
 
 fn json_headline(
@@ -417,7 +432,7 @@ fn json_headline(
     let query = query::read(&arguments[1]);
     let mut charge = |steps| context.work.charge(steps);
     let mut change =
-        |text: &str| headline(text, configuration, query.as_ref(), &options, &mut charge);
+        |text: &str| headline(text, configuration.mapping(), query.as_ref(), &options, &mut charge);
     let json = document(&arguments[0])?;
     Ok(match &arguments[0] {
         Datum::Text(text) => Datum::text(json_text::with_strings(text, &mut change)?),
@@ -555,26 +570,23 @@ fn debugged(
     text: &Datum,
     signature: &Signature,
 ) -> Result<Datum> {
-    let configuration = configuration(context, given)?;
+    let lists = configuration(context, given)?.mapping().lists();
     context.charge(text.as_text().len() / BYTES_PER_STEP)?;
-    let rows = tokens::Tokens::new(text.as_text()).map(|(kind, token)| {
-        let (name, description) = tokens::KINDS[kind as usize - 1];
-        let dictionary = configuration.dictionary(kind);
-        let number = |dictionary: Dictionary| Datum::Int(i64::from(dictionary.oid()));
-        let lexemes = dictionary.map_or(Datum::Null, |dictionary| {
-            let lexeme = dictionary.lexeme(token).into_iter().map(Datum::text);
-            Datum::array(TEXT, lexeme.collect())
-        });
-        let dictionaries =
-            Datum::array(REGDICTIONARY, dictionary.map(number).into_iter().collect());
-        vec![
-            Datum::text(name),
-            Datum::text(description),
-            Datum::text(token),
-            dictionaries,
-            dictionary.map_or(Datum::Null, number),
-            lexemes,
-        ]
-    });
-    Ok(records("ts_debug", signature, rows))
+    let mut rows = Vec::new();
+    for (kind, token) in tokens::Tokens::new(text.as_text()) {
+        let ((name, description), list) = (tokens::KINDS[place_of(kind)], &lists[place_of(kind)]);
+        let number = |dictionary: &u32| Datum::Int((*dictionary).into());
+        // The first dictionary that knows the token, and what it makes of that.
+        let mut known = [Datum::Null, Datum::Null];
+        for dictionary in list.iter().rev() {
+            let lexemes = lexized((*dictionary).into(), token)?;
+            if !lexemes.is_null() {
+                known = [number(dictionary), lexemes];
+            }
+        }
+        let dictionaries = Datum::array(REGDICTIONARY, list.iter().map(number).collect());
+        let texts = [name, description, token].map(Datum::text);
+        rows.push(texts.into_iter().chain([dictionaries]).chain(known).collect());
+    }
+    Ok(records("ts_debug", signature, rows.into_iter()))
 }

@@ -3,8 +3,6 @@
 use std::sync::Arc;
 
 use sql_types::error::{Error, state};
-use sql_types::search::configuration_named;
-use sql_types::search::dictionaries::Configuration;
 use sql_types::search::document::Document;
 use sql_types::value::data_type::{is_textual, oid};
 use sql_types::value::datum::{Datum, Record};
@@ -41,14 +39,14 @@ pub(super) fn fire(firing: &Firing<'_>, context: &mut Context) -> Result<Datum> 
         return refuse(state::DATATYPE_MISMATCH, message);
     }
     let configuration = match firing.routine.oid {
-        SEARCH_BY_COLUMN => in_column(firing, row, configuration)?,
+        SEARCH_BY_COLUMN => context.search_configuration(in_column(firing, row, configuration)?)?,
         _ if !configuration.contains('.') => {
             let message = format!(
                 "text search configuration name \"{configuration}\" must be schema-qualified"
             );
             return refuse(state::INVALID_PARAMETER_VALUE, message);
         }
-        _ => configuration_named(configuration)?,
+        _ => context.search_configuration_named(configuration)?,
     };
     let mut document = Document::default();
     let mut is_changed = firing.event == TriggerEvent::Insert;
@@ -64,7 +62,7 @@ pub(super) fn fire(firing: &Firing<'_>, context: &mut Context) -> Result<Datum> 
         };
         let text = row.values[place].as_text();
         context.charge(1 + text.len() / 32)?;
-        document.add(text, configuration);
+        document.add(text, configuration.mapping());
     }
     if !is_changed {
         return Ok(firing.new.clone());
@@ -80,7 +78,8 @@ fn field(firing: &Firing<'_>, name: &str, what: &str) -> Result<usize> {
     Ok(found.ok_or_else(|| Error::new(state::UNDEFINED_COLUMN, message))?)
 }
 
-fn in_column(firing: &Firing<'_>, row: &Record, name: &str) -> Result<Configuration> {
+/// The number of the configuration that a column has.
+fn in_column(firing: &Firing<'_>, row: &Record, name: &str) -> Result<i64> {
     let place = field(firing, name, "configuration column")?;
     if firing.fields[place].1.oid != oid::REGCONFIG {
         let message = format!("column \"{name}\" is not of regconfig type");
@@ -90,7 +89,5 @@ fn in_column(firing: &Firing<'_>, row: &Record, name: &str) -> Result<Configurat
         let message = format!("configuration column \"{name}\" must not be null");
         return refuse(state::NULL_NOT_ALLOWED, message);
     };
-    let found = u32::try_from(number).ok().and_then(Configuration::numbered);
-    let message = format!("cache lookup failed for text search configuration {number}");
-    Ok(found.ok_or_else(|| Error::new(state::UNDEFINED_OBJECT, message))?)
+    Ok(number)
 }

@@ -43,6 +43,10 @@ pub(super) fn complete(context: &mut Context, catalog: &Catalog, table: &mut Tab
             let [owner, _] = owners.of(catalog.securable(oid)?, false);
             Some([owner])
         }),
+        "pg_ts_config" => table.fill(["oid"], ["cfgowner"], |[oid]| {
+            let [owner, _] = owners.of(catalog.securable(oid)?, false);
+            Some([owner])
+        }),
         "pg_proc" => table.fill(["oid"], ["proowner", "proacl"], |[oid]| {
             Some(owners.of(catalog.routines.get(&oid)?.securable(), true))
         }),

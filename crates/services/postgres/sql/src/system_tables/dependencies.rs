@@ -192,6 +192,7 @@ fn definitions(context: &mut Context, catalog: &Catalog, table: &mut Table) -> R
                 Object::Type(oid) => (PG_TYPE, oid),
                 Object::Routine(oid) => (PG_PROC, oid),
                 Object::Collation(oid) => (PG_COLLATION, oid),
+                Object::SearchConfiguration(oid) => (super::search::PG_TS_CONFIG, oid),
                 Object::Extension(oid) => (PG_EXTENSION, oid),
             };
             add_whole(table, object, on, 'n');

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use sql_types::error::{Error, state};
 use sql_types::functions::extensions::unaccent;
 use sql_types::identifier::{parse_name, quoted, split_name};
-use sql_types::search::dictionaries::{Configuration, Dictionary};
-use sql_types::search::{configuration_named, dictionary_named};
+use sql_types::search::dictionaries::Dictionary;
+use sql_types::search::dictionary_named;
 use sql_types::value::data_type::{DataType, array_of, element_of, oid, relation_of_rows};
 use sql_types::value::datum::Datum;
 use sql_types::value::text_form::invalid_text;
@@ -131,7 +131,7 @@ impl ObjectNames<'_> {
                 Some(collation) => Ok(collation.oid),
                 None => Err(missing(state::UNDEFINED_OBJECT, "collation")),
             },
-            oid::REGCONFIG => Ok(configuration_named(text)?.oid()),
+            oid::REGCONFIG => Ok(catalog.find_configuration(&parts, self.search_path)?.oid()),
             // Like the types of extensions, this dictionary is found under any schema.
             oid::REGDICTIONARY
                 if parts.last() == Some(&UNACCENT)
@@ -251,7 +251,7 @@ impl ObjectNames<'_> {
                 let is_visible = catalog.is_collation_visible(collation, search_path);
                 Some(self.qualified(collation.schema, quoted(&collation.name), is_visible))
             }
-            oid::REGCONFIG => Configuration::numbered(number).map(|found| found.name().to_owned()),
+            oid::REGCONFIG => catalog.shown_configuration(number, search_path),
             oid::REGDICTIONARY if number == unaccent::DICTIONARY => {
                 let schema = catalog.extension_named(UNACCENT)?.schema;
                 let is_visible = catalog.searched_with_catalog(search_path).contains(&schema);

@@ -411,6 +411,9 @@ pub(super) fn descriptions(catalog: &Catalog, table: &mut Table) {
     for collation in catalog.collations.values() {
         add(collation.oid, super::collations::PG_COLLATION, 0, &collation.comment);
     }
+    for configuration in catalog.search_configurations.values() {
+        add(configuration.oid, super::search::PG_TS_CONFIG, 0, &configuration.comment);
+    }
     for routine in catalog.routines.values() {
         add(routine.oid, PG_PROC, 0, &routine.comment);
     }

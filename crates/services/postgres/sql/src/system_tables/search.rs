@@ -5,16 +5,19 @@ use sql_types::search::tokens::{ALL_KINDS, PARSER};
 use sql_types::value::datum::Datum;
 
 use super::{OWNER, Table, number, optional};
-use crate::catalog::PG_CATALOG;
+use crate::catalog::search::AnyConfiguration;
+use crate::catalog::{Catalog, PG_CATALOG};
+
+pub(super) const PG_TS_CONFIG: u32 = 3602;
 
 /// PostgreSQL's numbers of what dictionaries are made from.
 const SIMPLE: u32 = 3727;
 const SNOWBALL: u32 = 13_150;
 
-pub(super) fn rows(table: &mut Table) {
+pub(super) fn rows(catalog: &Catalog, table: &mut Table) {
     match table.relation.name.as_str() {
-        "pg_ts_config" => configurations(table),
-        "pg_ts_config_map" => maps(table),
+        "pg_ts_config" => configurations(catalog, table),
+        "pg_ts_config_map" => maps(catalog, table),
         "pg_ts_dict" => dictionaries(table),
         "pg_ts_parser" => {
             let functions = ["prsstart", "prstoken", "prsend", "prsheadline", "prslextype"];
@@ -43,29 +46,39 @@ pub(super) fn rows(table: &mut Table) {
     }
 }
 
-fn configurations(table: &mut Table) {
-    for configuration in Configuration::all() {
+fn all(catalog: &Catalog) -> impl Iterator<Item = AnyConfiguration> {
+    let of_users = catalog.search_configurations.values().cloned().map(AnyConfiguration::OfUser);
+    Configuration::all().map(AnyConfiguration::Builtin).chain(of_users)
+}
+
+fn configurations(catalog: &Catalog, table: &mut Table) {
+    for configuration in all(catalog) {
+        let (name, schema) = match &configuration {
+            AnyConfiguration::Builtin(builtin) => (builtin.name(), PG_CATALOG),
+            AnyConfiguration::OfUser(own) => (own.name.as_str(), own.schema),
+        };
         table.add(&[
             ("oid", number(configuration.oid())),
-            ("cfgname", Datum::text(configuration.name())),
-            ("cfgnamespace", number(PG_CATALOG)),
+            ("cfgname", Datum::text(name)),
+            ("cfgnamespace", number(schema)),
             ("cfgowner", number(OWNER)),
             ("cfgparser", number(PARSER)),
         ]);
     }
 }
 
-/// Which dictionary each kind of token has.
-fn maps(table: &mut Table) {
-    for configuration in Configuration::all() {
-        for kind in ALL_KINDS {
-            let Some(dictionary) = configuration.dictionary(kind) else { continue };
-            table.add(&[
-                ("mapcfg", number(configuration.oid())),
-                ("maptokentype", Datum::Int(kind as i64)),
-                ("mapseqno", Datum::Int(1)),
-                ("mapdict", number(dictionary.oid())),
-            ]);
+/// Which dictionaries each kind of token has.
+fn maps(catalog: &Catalog, table: &mut Table) {
+    for configuration in all(catalog) {
+        for (kind, list) in ALL_KINDS.into_iter().zip(configuration.mapping().lists()) {
+            for (dictionary, place) in list.into_iter().zip(1..) {
+                table.add(&[
+                    ("mapcfg", number(configuration.oid())),
+                    ("maptokentype", Datum::Int(kind as i64)),
+                    ("mapseqno", Datum::Int(place)),
+                    ("mapdict", number(dictionary)),
+                ]);
+            }
         }
     }
 }

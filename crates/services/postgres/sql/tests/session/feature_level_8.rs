@@ -45,3 +45,8 @@ fn extensions_and_their_functions() {
         "alter table t add check (cube_dim(cube(a)) = 1)",
     ]);
 }
+
+#[test]
+fn text_search_configurations() {
+    need_level_8(&["create text search configuration plain (copy = simple)"]);
+}

@@ -132,3 +132,30 @@ fn an_update_computes_only_the_entries_whose_columns_change() {
     run(&mut client, "select id from t where views::text = '1.00'", "id\n1");
     assert!(client.query("update t set body = 'new' where id = 1", "").contains("computed"));
 }
+
+#[test]
+fn a_change_of_a_search_configuration_rebuilds_its_indexes() {
+    let mut host = MemoryHost::default();
+    host.set_feature_level(8);
+    let mut client = host.connect();
+    let prepared = client.query(
+        "create text search configuration own (copy = simple);
+         create table posts (id int primary key, body text, language regconfig default 'own');
+         insert into posts select n, 'word' || n from generate_series(1, 500) n;
+         insert into posts values (0, 'dogs');
+         create table copies as select id, body from posts;
+         create index by_column on posts using gin (to_tsvector(language, body));
+         create index by_name on copies using gin (to_tsvector('own', body));
+         alter text search configuration own alter mapping for asciiword with english_stem",
+        "",
+    );
+    assert!(!prepared.contains("ERROR"), "{prepared}");
+    for (table, configuration, index) in
+        [("posts", "language", "by_column"), ("copies", "'own'", "by_name")]
+    {
+        let query =
+            format!("select id from {table} where to_tsvector({configuration}, body) @@ 'dog'");
+        assert!(client.query(&format!("explain {query}"), "").contains(index));
+        assert_eq!(client.query(&query, ""), "id\n0\n");
+    }
+}

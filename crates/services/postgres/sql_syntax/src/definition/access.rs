@@ -37,6 +37,7 @@ pub enum ObjectRef {
     Schema(String),
     Type(Name),
     Collation(Name),
+    SearchConfiguration(Name),
     Database(String),
 }
 

@@ -11,6 +11,7 @@ mod indexes;
 mod objects;
 mod roles;
 mod routines;
+mod search;
 mod sequences;
 mod tables;
 mod triggers;
@@ -21,7 +22,7 @@ use crate::tree::{Ident, Name};
 use crate::{Error, Parser, Result};
 
 /// The kinds of objects that cannot be created, each as the tag of its DROP.
-const MISSING_KINDS: [&str; 22] = [
+const MISSING_KINDS: [&str; 21] = [
     "DROP ACCESS METHOD",
     "DROP CAST",
     "DROP CONVERSION",
@@ -38,7 +39,6 @@ const MISSING_KINDS: [&str; 22] = [
     "DROP SERVER",
     "DROP SUBSCRIPTION",
     "DROP TABLESPACE",
-    "DROP TEXT SEARCH CONFIGURATION",
     "DROP TEXT SEARCH DICTIONARY",
     "DROP TEXT SEARCH PARSER",
     "DROP TEXT SEARCH TEMPLATE",
@@ -146,6 +146,7 @@ fn create(parser: &mut Parser<'_>) -> Result<Definition> {
         "type" => user_types::create(parser),
         "domain" => user_types::create_domain(parser),
         "collation" => user_types::create_collation(parser),
+        "text" => search::create(parser),
         "role" | "user" | "group" => roles::create(parser),
         "policy" => access::create_policy(parser),
         "database" => databases::create(parser),
@@ -170,6 +171,7 @@ fn alter(parser: &mut Parser<'_>) -> Result<Definition> {
         Some(ObjectKind::Type) => user_types::alter(parser),
         Some(ObjectKind::Domain) => user_types::alter_domain(parser),
         Some(ObjectKind::Collation) => user_types::alter_collation(parser),
+        Some(ObjectKind::SearchConfiguration) => search::alter(parser),
         Some(ObjectKind::Database) => databases::alter(parser),
         Some(ObjectKind::Changefeed) => objects::alter_changefeed(parser),
         Some(kind @ ObjectKind::Extension) => Err(parser.unsupported(kind.alter_tag())),
@@ -244,6 +246,9 @@ fn missing(parser: &Parser<'_>, verb: &str, tag: &str) -> Error {
 }
 
 fn object_kind(parser: &mut Parser<'_>) -> Option<ObjectKind> {
+    if parser.take_all(&search::WORDS) {
+        return Some(ObjectKind::SearchConfiguration);
+    }
     let kind = match parser.word() {
         "table" => ObjectKind::Table,
         "view" => ObjectKind::View,

@@ -134,7 +134,9 @@ impl Dictionary {
     }
 
     pub fn numbered(oid: u32) -> Option<Self> {
-        Self::all().find(|one| one.oid() == oid)
+        let language = oid.checked_sub(FIRST).map(|offset| offset as usize / 2);
+        let found = Self(language.filter(|language| *language < LANGUAGES.len()));
+        (found.oid() == oid).then_some(found)
     }
 
     pub fn named(parts: &[&str]) -> Option<Self> {

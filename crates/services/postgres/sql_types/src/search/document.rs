@@ -1,6 +1,6 @@
 //! Documents: which lexemes the words of a text become, and where.
 
-use super::dictionaries::Configuration;
+use super::mapping::Mapping;
 use super::tokens::Tokens;
 use super::vector::{Builder, LEXEME_BYTES, POSITIONS, Position};
 
@@ -14,13 +14,13 @@ pub struct Occurrence {
 /// The words of a text that are no stop words. Too long ones are left out.
 pub struct Words<'a> {
     tokens: Tokens<'a>,
-    configuration: Configuration,
+    mapping: Mapping<'a>,
     /// The number of the last word, which may be a stop word.
     place: usize,
 }
 
-pub fn words(text: &str, configuration: Configuration) -> Words<'_> {
-    Words { tokens: Tokens::new(text), configuration, place: 0 }
+pub fn words<'a>(text: &'a str, mapping: Mapping<'a>) -> Words<'a> {
+    Words { tokens: Tokens::new(text), mapping, place: 0 }
 }
 
 impl Iterator for Words<'_> {
@@ -29,12 +29,11 @@ impl Iterator for Words<'_> {
     fn next(&mut self) -> Option<Occurrence> {
         loop {
             let (kind, token) = self.tokens.next()?;
-            let dictionary = self.configuration.dictionary(kind);
-            let Some(dictionary) = dictionary.filter(|_| token.len() <= LEXEME_BYTES) else {
+            let Some(rule) = self.mapping.rule(kind).filter(|_| token.len() <= LEXEME_BYTES) else {
                 continue;
             };
             self.place += 1;
-            if let Some(lexeme) = dictionary.lexeme(token) {
+            if let Some(lexeme) = rule.lexeme(token) {
                 return Some(Occurrence { lexeme, place: self.place });
             }
         }
@@ -50,8 +49,8 @@ pub struct Document {
 
 impl Document {
     /// Adds a text whose first word follows the last one before. Returns whether it had words.
-    pub fn add(&mut self, text: &str, configuration: Configuration) -> bool {
-        let mut words = words(text, configuration);
+    pub fn add(&mut self, text: &str, mapping: Mapping<'_>) -> bool {
+        let mut words = words(text, mapping);
         let mut is_any = false;
         for word in words.by_ref() {
             is_any = true;

@@ -3,8 +3,8 @@
 //! Which part that is follows PostgreSQL's rules: whole covers of the query first, then many of its
 //! words, then an end that is no short word.
 
-use super::dictionaries::Configuration;
 use super::headline_options::Options;
+use super::mapping::Mapping;
 use super::matching::{Text, holds};
 use super::query::{Node, Operand};
 use super::tokens::{Kind, Tokens};
@@ -79,7 +79,7 @@ impl Word<'_, '_> {
 /// The text with its marks. `charge` is told of the work.
 pub fn headline(
     text: &str,
-    configuration: Configuration,
+    mapping: Mapping<'_>,
     query: Option<&Node>,
     options: &Options,
     charge: &mut dyn FnMut(usize) -> Result<()>,
@@ -88,7 +88,7 @@ pub fn headline(
     if let Some(query) = query {
         query.operands(&mut operands);
     }
-    let mut words = Words::of(text, configuration, &operands);
+    let mut words = Words::of(text, mapping, &operands);
     charge(words.0.len())?;
     match options.max_fragments {
         0 => words.choose_one(query, options, charge)?,
@@ -98,12 +98,12 @@ pub fn headline(
 }
 
 impl<'a, 'q> Words<'a, 'q> {
-    fn of(text: &'a str, configuration: Configuration, operands: &[&'q Operand]) -> Self {
+    fn of(text: &'a str, mapping: Mapping<'_>, operands: &[&'q Operand]) -> Self {
         let (mut words, mut place) = (Vec::new(), 0);
         for (kind, token) in Tokens::new(text).filter(|(_, token)| token.len() <= LEXEME_BYTES) {
-            let dictionary = configuration.dictionary(kind);
-            place += usize::from(dictionary.is_some());
-            let lexeme = dictionary.and_then(|dictionary| dictionary.lexeme(token));
+            let rule = mapping.rule(kind);
+            place += usize::from(rule.is_some());
+            let lexeme = rule.and_then(|rule| rule.lexeme(token));
             let means = |operand: &&&Operand| {
                 lexeme.as_ref().is_some_and(|lexeme| match operand.is_prefix {
                     true => lexeme.starts_with(&operand.text),

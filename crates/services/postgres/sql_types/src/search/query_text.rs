@@ -1,7 +1,7 @@
 //! Reads queries: in the form of tsquery, and as people write them in a search field.
 
-use super::dictionaries::Configuration;
 use super::document::words;
+use super::mapping::Mapping;
 use super::query::{Node, Operand, Operator, to_datum};
 use super::vector::{LAST_POSITION, LEXEME_BYTES, read_weight};
 use super::words::{WordReader, is_operator};
@@ -16,14 +16,14 @@ const NEGATIONS: usize = 10;
 
 /// What becomes of the words of a query.
 #[derive(Clone, Copy)]
-pub enum Lexemes {
+pub enum Lexemes<'a> {
     /// They are lexemes already.
     AsWritten,
     /// A dictionary makes lexemes of them. Several that come from one word are connected.
-    Of(Configuration, Operator),
+    Of(Mapping<'a>, Operator),
 }
 
-impl Lexemes {
+impl Lexemes<'_> {
     fn of(self, text: &str, weights: u8, is_prefix: bool) -> Result<Node, Error> {
         let operand = |text: String| {
             if text.len() > LEXEME_BYTES {
@@ -32,10 +32,10 @@ impl Lexemes {
             }
             Ok(Node::Lexeme(Operand { text, weights, is_prefix }))
         };
-        let Self::Of(configuration, operator) = self else { return operand(text.to_owned()) };
+        let Self::Of(mapping, operator) = self else { return operand(text.to_owned()) };
         let mut query: Option<Node> = None;
         let mut last = 0;
-        for word in words(text, configuration) {
+        for word in words(text, mapping) {
             let node = operand(word.lexeme)?;
             query = Some(match query {
                 None => node,
@@ -56,7 +56,7 @@ pub fn read_text(text: &str) -> Result<Datum, Error> {
 }
 
 /// `None` if nothing is left to be searched for.
-pub fn parse(text: &str, lexemes: Lexemes) -> Result<Option<Node>, Error> {
+pub fn parse(text: &str, lexemes: Lexemes<'_>) -> Result<Option<Node>, Error> {
     if text.trim().is_empty() {
         return Ok(None);
     }
@@ -72,15 +72,15 @@ pub fn parse(text: &str, lexemes: Lexemes) -> Result<Option<Node>, Error> {
 /// All words of a text, connected by one operator.
 pub fn parse_plain(
     text: &str,
-    configuration: Configuration,
+    mapping: Mapping<'_>,
     operator: Operator,
 ) -> Result<Option<Node>, Error> {
-    Ok(Lexemes::Of(configuration, operator).of(text, 0, false)?.without_stop_words())
+    Ok(Lexemes::Of(mapping, operator).of(text, 0, false)?.without_stop_words())
 }
 
 struct Parser<'a> {
     reader: WordReader<'a>,
-    lexemes: Lexemes,
+    lexemes: Lexemes<'a>,
     text: &'a str,
 }
 
@@ -185,8 +185,8 @@ impl<'a> Parser<'a> {
 
 /// A query as people write it: words, `or`, `-` before what is not wanted, and phrases in quotes.
 /// No text is refused.
-pub fn parse_web(text: &str, configuration: Configuration) -> Result<Option<Node>, Error> {
-    let lexemes = Lexemes::Of(configuration, Operator::Phrase);
+pub fn parse_web(text: &str, mapping: Mapping<'_>) -> Result<Option<Node>, Error> {
+    let lexemes = Lexemes::Of(mapping, Operator::Phrase);
     let mut reader = WordReader::of_query(text, true);
     let (mut query, mut part): (Option<Node>, Option<Node>) = (None, None);
     let join = |operator, left: Option<Node>, right| match left {
@@ -243,7 +243,7 @@ mod tests {
     use super::*;
 
     fn web(text: &str) -> String {
-        let english = Configuration::named(&["english"]).unwrap();
+        let english = Mapping::Builtin(crate::search::configuration_named("english").unwrap());
         to_text(&to_datum(parse_web(text, english).unwrap().as_ref()).unwrap())
     }
 

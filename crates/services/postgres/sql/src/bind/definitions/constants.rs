@@ -58,6 +58,7 @@ impl Rewriter<'_> {
             || matches!(category(kind), 'D' | 'T')
             || kind >= oid::FIRST_USER
             || of_type(kind).is_some()
+            || (kind == oid::REGCONFIG && constant.value.as_int() >= Some(oid::FIRST_USER.into()))
             || matches!(
                 kind,
                 oid::REGCLASS | oid::REGTYPE | oid::REGNAMESPACE | oid::REGPROC | oid::REGPROCEDURE

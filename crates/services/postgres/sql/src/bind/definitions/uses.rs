@@ -29,6 +29,7 @@ pub(crate) enum Object {
     Type(u32),
     Routine(u32),
     Collation(u32),
+    SearchConfiguration(u32),
     Extension(u32),
 }
 
@@ -205,9 +206,10 @@ impl Object {
     fn securable(self, catalog: &Catalog) -> Option<Securable<'_>> {
         match self {
             Self::Column(oid, _) | Self::Key(oid, _) => catalog.securable(oid),
-            Self::Relation(oid) | Self::Routine(oid) | Self::Collation(oid) => {
-                catalog.securable(oid)
-            }
+            Self::Relation(oid)
+            | Self::Routine(oid)
+            | Self::Collation(oid)
+            | Self::SearchConfiguration(oid) => catalog.securable(oid),
             Self::Type(kind) => catalog.securable_of_type(kind),
             Self::Extension(_) => None,
         }
@@ -231,6 +233,7 @@ impl Object {
         match constant.data_type.oid {
             oid::REGTYPE => Self::of_type(number),
             _ if number < oid::FIRST_USER => None,
+            oid::REGCONFIG => Some(Self::SearchConfiguration(number)),
             oid::REGCLASS => Some(Self::Relation(number)),
             oid::REGPROC | oid::REGPROCEDURE => Some(Self::Routine(number)),
             _ => None,

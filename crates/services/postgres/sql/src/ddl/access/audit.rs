@@ -220,9 +220,10 @@ fn setting(name: &str) -> String {
 
 fn object(named: &ObjectRef) -> String {
     match named {
-        ObjectRef::Relation(name) | ObjectRef::Type(name) | ObjectRef::Collation(name) => {
-            dotted(name)
-        }
+        ObjectRef::Relation(name)
+        | ObjectRef::Type(name)
+        | ObjectRef::Collation(name)
+        | ObjectRef::SearchConfiguration(name) => dotted(name),
         ObjectRef::Routine(_, signature) => dotted(&signature.name),
         ObjectRef::Schema(name) | ObjectRef::Database(name) => quoted(name),
     }

@@ -44,6 +44,8 @@ pub(crate) fn authorize(context: &mut Context, definition: &Definition) -> Resul
         | Definition::CreateDomain(_)
         | Definition::CreateCollation { .. }
         | Definition::AlterCollation { .. }
+        | Definition::CreateSearchConfiguration { .. }
+        | Definition::AlterSearchConfiguration { .. }
         | Definition::CreateRoutine(_)
         | Definition::AlterRoutine { .. }
         | Definition::DropRoutines { .. }
@@ -145,6 +147,7 @@ impl Lookup {
             ObjectKind::Type | ObjectKind::Domain => Some(Self::Type),
             ObjectKind::Schema => Some(Self::Schema),
             ObjectKind::Collation
+            | ObjectKind::SearchConfiguration
             | ObjectKind::Extension
             | ObjectKind::Changefeed
             | ObjectKind::Database => None,

@@ -93,7 +93,8 @@ fn initial_access(before: &Catalog, after: &Catalog, new: Securable<'_>, by: &Pr
         (None, Some(authorized)) if new.kind == ObjectKind::Schema => authorized,
         (None, _) => &by.name,
     };
-    let has_privileges = !after.collations.contains_key(&new.oid);
+    let has_privileges = !after.collations.contains_key(&new.oid)
+        && !after.search_configurations.contains_key(&new.oid);
     let acl = default_privileges::of_new(after, new, owner).filter(|_| has_privileges);
     Access { acl, ..Access::owned_by(owner) }
 }

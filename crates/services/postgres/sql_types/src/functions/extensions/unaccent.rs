@@ -34,6 +34,10 @@ fn unaccented(context: &mut CallContext<'_>, arguments: &[Datum], _: &Signature)
         return Ok(value.clone());
     }
     context.charge(1 + text.len() / 64)?;
+    Ok(Datum::text(without_accents(text)))
+}
+
+pub fn without_accents(text: &str) -> String {
     let mut plain = String::with_capacity(text.len());
     for letter in text.chars() {
         match LETTERS.get(&letter).filter(|_| !letter.is_ascii()) {
@@ -41,5 +45,5 @@ fn unaccented(context: &mut CallContext<'_>, arguments: &[Datum], _: &Signature)
             None => plain.push(letter),
         }
     }
-    Ok(Datum::text(plain))
+    plain
 }
