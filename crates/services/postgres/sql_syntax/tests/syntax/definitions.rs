@@ -63,7 +63,7 @@ fn what_is_not_implemented_names_its_feature_and_leaves_the_next_statement() {
         ("create publication p for all tables", "CREATE PUBLICATION"),
         ("create trusted procedural language l handler h", "CREATE LANGUAGE"),
         ("create user mapping for ann server s", "CREATE USER MAPPING"),
-        ("alter text search configuration c drop mapping for word", "TEXT SEARCH CONFIGURATION"),
+        ("alter text search dictionary d (stopwords = english)", "TEXT SEARCH DICTIONARY"),
         ("alter system set work_mem = 1", "ALTER SYSTEM"),
         ("comment on event trigger e is 'a'", "COMMENT ON EVENT TRIGGER"),
         ("security label on table t is 'a'", "SECURITY LABEL"),
