@@ -25,7 +25,7 @@ use crate::limits::{
 use crate::message_reader::{MessageReader, ReadError, Received};
 use crate::notifications::Inbox;
 use crate::turn_apart::TurnApart;
-use crate::wire::backend::{self, Severity};
+use crate::wire::backend;
 use crate::wire::frontend::{FrontendMessage, Malformed};
 use crate::wire::startup_packet::Startup;
 use answer::Answer;
@@ -231,7 +231,7 @@ impl Connection {
                 return Ok(Next::Left);
             };
             is_ready = matches!(received.message, FrontendMessage::Sync)
-                || (matches!(received.message, FrontendMessage::Query(_)) && !skips_to_sync);
+                || (matches!(received.message, FrontendMessage::Whole(_)) && !skips_to_sync);
             let is_synced = std::mem::take(&mut has_synced);
             match received.message {
                 FrontendMessage::Terminate => {
@@ -245,8 +245,8 @@ impl Connection {
                     self.ready(runner, &mut session).await?;
                 }
                 _ if skips_to_sync => {}
-                FrontendMessage::Query(text) => {
-                    session = self.answer(runner, session, Request::Query { text }).await?.0;
+                FrontendMessage::Whole(request) => {
+                    session = self.answer(runner, session, request).await?.0;
                     if !runner.is_redirected() {
                         self.ready(runner, &mut session).await?;
                     }
@@ -284,11 +284,6 @@ impl Connection {
     ) -> Result<(), Ended> {
         match message {
             FrontendMessage::Flush => self.flush_prepared(runner, session).await,
-            FrontendMessage::FunctionCall => {
-                let error = Error::unsupported("calling a function by its number");
-                backend::put_error(&mut self.out, Severity::Error, &error);
-                self.ready(runner, session).await
-            }
             FrontendMessage::Password(_) => {
                 let why = "a password was sent after the login";
                 Err(self.dismiss(state::PROTOCOL_VIOLATION, why).await)

@@ -31,6 +31,7 @@ pub(crate) fn put(step: Step, out: &mut BytesMut) -> Option<Turn> {
         Step::Columns(columns) => backend::put_columns(out, &columns),
         Step::NoColumns => backend::put_plain(out, Plain::NoData),
         Step::Row(row) => backend::put_row(out, &row),
+        Step::FunctionResult(row) => backend::put_function_result(out, &row),
         Step::Notice(notice) => backend::put_notice(out, notice.severity, &notice.content),
         Step::Setting { name, value } => backend::put_setting(out, name, &value),
         Step::CopyIn { format, columns } => backend::put_copy(out, b'G', format, columns),

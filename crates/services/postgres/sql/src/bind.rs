@@ -57,9 +57,11 @@ pub(crate) use self::variables::{Fields, GivenTable, Preferred, Variable, Variab
 pub(crate) use self::writes::column_of;
 pub(crate) use self::writes::current_of::position_variable;
 pub(crate) use self::writes::target::{accepts_write, is_writable, refuse_wrong_check};
+use crate::access::denied;
 use crate::catalog::{Catalog, Relation, RelationKind};
 use crate::command::Command;
 use crate::context::Context;
+use crate::large_objects::is_own_table;
 use crate::names;
 use crate::outcome::{Result, refuse};
 use crate::plan::{AggregateCall, Expr, Plan, PlanKind, SystemColumns, WindowCall};
@@ -365,6 +367,9 @@ impl<'a> Binder<'a> {
         }
         let found = catalog.find_relation(&parts, &self.context.usable_path()?);
         match found.and_then(|oid| catalog.relation(oid)) {
+            Some(relation) if is_own_table(relation) && !self.context.roles.is_server => {
+                Err(denied(relation.securable()).into())
+            }
             Some(relation) => {
                 // No statement writes to one, and a refresh lets its readers pass.
                 if relation.kind != RelationKind::MaterializedView {

@@ -61,12 +61,13 @@ pub(crate) use user_types::system_rows::check_system_row_types;
 
 use self::indexes::{index_build, reindex};
 use self::user_types::domains;
-use crate::access::Privileges;
+use crate::access::{Privileges, denied};
 use crate::bind::{Binder, missing_relation};
 use crate::catalog::temporary;
 use crate::catalog::{Catalog, Relation, Schema, TEMPORARY_SCHEMA};
 use crate::context::Context;
 use crate::execute::evaluate::evaluate_all;
+use crate::large_objects::is_own_table;
 use crate::names;
 use crate::outcome::{Result, refuse};
 
@@ -250,6 +251,9 @@ fn find_in(catalog: &Catalog, context: &Context, name: &Name) -> Result<Arc<Rela
     let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
     let found = catalog.find_relation(&parts, &context.settings.search_path);
     match found.and_then(|oid| catalog.relation(oid)) {
+        Some(relation) if is_own_table(relation) && !context.roles.is_server => {
+            Err(denied(relation.securable()).into())
+        }
         Some(relation) => Ok(relation.clone()),
         None => Err(missing_relation(&parts).into()),
     }
@@ -275,6 +279,7 @@ fn target(catalog: &Catalog, context: &Context, name: &Name) -> Result<(u32, Str
         {
             Ok((schema, name))
         }
+        (Some(schema), _) if context.roles.is_server => Ok((schema, name)),
         (Some(_), _) => refuse(state::INSUFFICIENT_PRIVILEGE, "system catalogs cannot be changed"),
         (None, Some(schema)) => Err(Catalog::schema_missing(&schema).into()),
         (None, None) => refuse(state::INVALID_SCHEMA, "no schema has been selected to create in"),

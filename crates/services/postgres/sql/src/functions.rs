@@ -13,6 +13,7 @@ mod enums;
 mod hash;
 mod information;
 pub(crate) mod key_bounds;
+mod large_objects;
 mod log_position;
 mod notify;
 mod partitions;
@@ -132,7 +133,13 @@ pub(crate) fn needs_catalog(function: &Function) -> bool {
 
 /// Whether stored definitions may call it only from feature level 8 on.
 pub(crate) fn needs_level_8(function: &Function) -> bool {
-    extension_of(function).is_some_and(|name| OF_LEVEL_8.contains(&name))
+    runs_statements(function)
+        || extension_of(function).is_some_and(|name| OF_LEVEL_8.contains(&name))
+}
+
+/// Whether it reads and writes tables, as the function of a user can.
+pub(crate) fn runs_statements(function: &Function) -> bool {
+    is_among(function, &[large_objects::FUNCTIONS])
 }
 
 /// Whether it writes to topics or the keyspace, or stops other sessions.
@@ -208,6 +215,7 @@ fn lists() -> Vec<&'static [Function]> {
         of_values(fuzzy_match::FUNCTIONS),
         of_values(cube::functions::FUNCTIONS),
         of_values(cube::earth::FUNCTIONS),
+        large_objects::FUNCTIONS,
     ]
 }
 

@@ -62,6 +62,7 @@ mod ddl;
 mod execute;
 mod functions;
 mod inverted;
+mod large_objects;
 mod lazy;
 pub mod limits;
 mod locks;

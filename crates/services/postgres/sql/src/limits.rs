@@ -224,3 +224,6 @@ pub const COPIED_BYTES: usize = 384 << 10;
 
 /// A transaction that writes more uncopied rows has the changefeed's copy wait for it.
 pub const UNCOPIED_WRITES: usize = 1_000;
+
+/// The large objects that a transaction can have open.
+pub(crate) const OPEN_LARGE_OBJECTS: usize = 65_536;

@@ -34,6 +34,7 @@ use sql_types::value::derivation::Derivation;
 use self::call_stack::CallStack;
 use self::code::Program;
 use self::embedded::Planned;
+pub(crate) use self::embedded::run_for_rows;
 use self::frame::Frame;
 use crate::access::{Principal, Privileges};
 use crate::activity::{Activity, StatementCost};

@@ -10,6 +10,7 @@ mod commit;
 mod explain;
 mod exported_snapshot;
 mod extended;
+mod fast_path;
 mod formats;
 mod guesses;
 pub(crate) mod named_statements;

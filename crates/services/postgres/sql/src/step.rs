@@ -90,7 +90,25 @@ pub enum Request {
     Batch(Vec<Request>),
 }
 
+/// The portal of a fast-path call. No client can send a name with a zero byte.
+pub(crate) const FAST_PATH: &str = "\0";
+
 impl Request {
+    /// A fast-path call of a function by its number, which is answered with
+    /// [`Step::FunctionResult`]. Outside a block, it is a transaction of its own.
+    pub fn function_call(
+        function: u32,
+        parameters: Vec<Option<Bytes>>,
+        parameter_formats: Vec<Format>,
+        result_format: Format,
+    ) -> Self {
+        let (portal, statement) = (FAST_PATH.to_owned(), format!("{FAST_PATH}{function}"));
+        let execute = Self::Execute { portal: portal.clone(), row_limit: 0, sync_follows: true };
+        let result_formats = vec![result_format];
+        let bind = Self::Bind { portal, statement, parameters, parameter_formats, result_formats };
+        Self::Batch(vec![bind, execute, Self::Sync])
+    }
+
     /// The messages of a batch, or the request itself.
     pub fn parts(&self) -> &[Request] {
         match self {
@@ -191,6 +209,8 @@ pub enum Step {
     /// The described statement returns no rows.
     NoColumns,
     Row(DataRow),
+    /// The only value of this row answers a fast-path call.
+    FunctionResult(DataRow),
     Notice(Notice),
     /// A setting has changed that clients are told about.
     Setting {

@@ -280,6 +280,7 @@ pub enum Commented {
     Trigger { name: Ident, table: Name },
     Constraint { name: Ident, table: Name },
     DomainConstraint { name: Ident, domain: Name },
+    LargeObject(u32),
 }
 
 /// `fillfactor = 70` and its like.

@@ -191,7 +191,7 @@ impl Relay {
         {
             let body = all.slice(whole_bytes + HEAD..whole_bytes + length);
             match FrontendMessage::decode(all[whole_bytes], body).ok()? {
-                FrontendMessage::Query(text) => requests.push(Request::Query { text }),
+                FrontendMessage::Whole(query @ Request::Query { .. }) => requests.push(query),
                 FrontendMessage::Extended(request) => requests.push(request),
                 FrontendMessage::Sync => requests.push(Request::Sync),
                 FrontendMessage::Flush => {}

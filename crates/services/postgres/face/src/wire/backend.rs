@@ -161,16 +161,23 @@ pub(crate) fn put_row(out: &mut BytesMut, row: &DataRow) {
         // A buffer that grows by itself takes up to twice as much.
         out.reserve(2 + 4 * values.len() + row.bytes());
         put_count(out, values.len());
-        for value in values {
-            match value {
-                Some(value) => {
-                    out.put_i32(i32::try_from(value.len()).expect("a value is below 2 GiB"));
-                    out.put_slice(value);
-                }
-                None => out.put_i32(-1),
-            }
-        }
+        values.for_each(|value| put_value(out, value));
     });
+}
+
+/// FunctionCallResponse.
+pub(crate) fn put_function_result(out: &mut BytesMut, row: &DataRow) {
+    put(out, b'V', |out| put_value(out, row.values().next().flatten()));
+}
+
+fn put_value(out: &mut BytesMut, value: Option<&[u8]>) {
+    match value {
+        Some(value) => {
+            out.put_i32(i32::try_from(value.len()).expect("a value is below 2 GiB"));
+            out.put_slice(value);
+        }
+        None => out.put_i32(-1),
+    }
 }
 
 /// Tells a session that listens what was sent.

@@ -11,8 +11,8 @@ const TOO_SHORT: Malformed = Malformed("insufficient data left in message");
 
 #[derive(Debug)]
 pub(crate) enum FrontendMessage {
-    /// Is answered with ReadyForQuery, at its end.
-    Query(String),
+    /// A simple query or a fast-path call, whose answer ends with ReadyForQuery.
+    Whole(Request),
     /// A message of the extended protocol, other than Sync.
     Extended(Request),
     Sync,
@@ -23,8 +23,6 @@ pub(crate) enum FrontendMessage {
     CopyFail(String),
     /// A password, or a message of SASL.
     Password(Bytes),
-    /// A call by the function's number, which modern clients do not use.
-    FunctionCall,
 }
 
 impl FrontendMessage {
@@ -32,7 +30,7 @@ impl FrontendMessage {
     pub(crate) fn decode(kind: u8, mut body: Bytes) -> Result<FrontendMessage, Malformed> {
         let input = &mut body;
         let message = match kind {
-            b'Q' => FrontendMessage::Query(get_text(input)?),
+            b'Q' => FrontendMessage::Whole(Request::Query { text: get_text(input)? }),
             b'P' => FrontendMessage::Extended(Request::Parse {
                 statement: get_text(input)?,
                 text: get_text(input)?,
@@ -60,7 +58,7 @@ impl FrontendMessage {
             b'c' => FrontendMessage::CopyDone,
             b'f' => FrontendMessage::CopyFail(get_text(input)?),
             b'p' => return Ok(FrontendMessage::Password(body)),
-            b'F' => return Ok(FrontendMessage::FunctionCall),
+            b'F' => FrontendMessage::Whole(function_call(input)?),
             _ => return Err(Malformed("invalid frontend message type")),
         };
         if body.has_remaining() { Err(Malformed("invalid message format")) } else { Ok(message) }
@@ -70,14 +68,24 @@ impl FrontendMessage {
 fn bind(input: &mut Bytes) -> Result<Request, Malformed> {
     let (portal, statement) = (get_text(input)?, get_text(input)?);
     let parameter_formats = get_list(input, get_format)?;
-    let parameters =
-        get_list(input, |input| match usize::try_from(get(input, Bytes::try_get_i32)?) {
-            Ok(length) if length > input.remaining() => Err(TOO_SHORT),
-            Ok(length) => Ok(Some(input.split_to(length))),
-            Err(_) => Ok(None),
-        })?;
+    let parameters = get_list(input, get_value)?;
     let result_formats = get_list(input, get_format)?;
     Ok(Request::Bind { portal, statement, parameters, parameter_formats, result_formats })
+}
+
+fn function_call(input: &mut Bytes) -> Result<Request, Malformed> {
+    let (function, formats) = (get(input, Bytes::try_get_u32)?, get_list(input, get_format)?);
+    let arguments = get_list(input, get_value)?;
+    Ok(Request::function_call(function, arguments, formats, get_format(input)?))
+}
+
+/// `None` is NULL.
+fn get_value(input: &mut Bytes) -> Result<Option<Bytes>, Malformed> {
+    match usize::try_from(get(input, Bytes::try_get_i32)?) {
+        Ok(length) if length > input.remaining() => Err(TOO_SHORT),
+        Ok(length) => Ok(Some(input.split_to(length))),
+        Err(_) => Ok(None),
+    }
 }
 
 fn get<T, E>(

@@ -106,6 +106,7 @@ pub(crate) enum ObjectKind {
     Schema,
     Type,
     Database,
+    LargeObject,
 }
 
 impl ObjectKind {
@@ -116,6 +117,7 @@ impl ObjectKind {
             Self::Table => Self::Column.all() | P::DELETE | P::TRUNCATE | P::TRIGGER,
             Self::Column => P::INSERT | P::SELECT | P::UPDATE | P::REFERENCES,
             Self::Sequence => P::SELECT | P::UPDATE | P::USAGE,
+            Self::LargeObject => P::SELECT | P::UPDATE,
             Self::Function => P::EXECUTE,
             Self::Schema => P::USAGE | P::CREATE,
             Self::Type => P::USAGE,
@@ -133,14 +135,16 @@ impl ObjectKind {
         match self {
             Self::Function | Self::Type => self.all(),
             Self::Database => Privileges::TEMPORARY | Privileges::CONNECT,
-            Self::Table | Self::Column | Self::Sequence | Self::Schema => Privileges::NONE,
+            Self::Table | Self::Column | Self::Sequence | Self::Schema | Self::LargeObject => {
+                Privileges::NONE
+            }
         }
     }
 
     /// What the cluster's permission to read a database gives.
     pub(crate) fn reading(self) -> Privileges {
         match self {
-            Self::Table | Self::Column | Self::Sequence => Privileges::SELECT,
+            Self::Table | Self::Column | Self::Sequence | Self::LargeObject => Privileges::SELECT,
             Self::Schema => Privileges::USAGE,
             Self::Function | Self::Type | Self::Database => self.public(),
         }

@@ -300,8 +300,8 @@ impl Principal {
             None if self.owns(object.access) => kind.all(),
             None => kind.public(),
         };
-        let [reads_all, writes_all] =
-            ["pg_read_all_data", "pg_write_all_data"].map(|role| self.inherits(role));
+        let [reads_all, writes_all] = ["pg_read_all_data", "pg_write_all_data"]
+            .map(|role| kind != ObjectKind::LargeObject && self.inherits(role));
         let is_system = matches!(object.oid, PG_CATALOG | INFORMATION_SCHEMA);
         let implied = [
             (self.permissions.reads, kind.reading()),

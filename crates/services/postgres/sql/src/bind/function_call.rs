@@ -420,6 +420,7 @@ impl Binder<'_> {
             .map(|(value, wanted)| self.coerce(value, wanted, Strictness::Implicit));
         let arguments = coerced.collect::<Result<Vec<Expr>>>()?;
         self.has_effects |= function.is_volatile();
+        self.calls_programs |= function.is_volatile() && functions::runs_statements(function);
         // A parameter may name the configuration of a user.
         if function.argument(0) == Some(oid::REGCONFIG)
             && !matches!(arguments[0], Expr::Constant(_))

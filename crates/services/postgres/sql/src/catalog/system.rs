@@ -209,8 +209,6 @@ impl Catalog {
         let found = schemas.into_iter().find_map(|schema| {
             if let Some(relation) = self.system_relation_in(schema, name) {
                 return Some(relation.oid);
-            } else if schema == PG_CATALOG {
-                return None;
             }
             let relation = self.relation_in(schema, name).map(|relation| relation.oid);
             relation.or_else(|| self.index_in(schema, name).map(|(_, index)| index.oid))

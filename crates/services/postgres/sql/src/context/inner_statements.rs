@@ -18,6 +18,7 @@ use super::waits::RunState;
 use super::{Context, RandomMark};
 use crate::catalog::Routine;
 use crate::command::Command;
+use crate::large_objects::descriptors::Descriptors;
 use crate::lazy::LazySet;
 use crate::limits::{CONTENDED_RESTARTS, SNAPSHOT_WORK};
 use crate::outcome::{Fail, MISSED_ROWS, Pause, Result};
@@ -57,6 +58,7 @@ pub(crate) struct RunMark {
     changed_settings: usize,
     placeholders: LazySet<String>,
     cursors: Cursors,
+    large_objects: Descriptors,
     program_changes: usize,
     temporary: Arc<Vec<Arc<Routine>>>,
     is_snapshot_used: bool,
@@ -180,6 +182,7 @@ impl Context {
             changed_settings: self.changed_settings.len(),
             placeholders: self.placeholders.clone(),
             cursors: self.transaction.cursors.clone(),
+            large_objects: self.transaction.large_objects.clone(),
             program_changes: self.program_changes.len(),
             temporary: self.temporary.clone(),
             is_snapshot_used: self.transaction.is_snapshot_used,
@@ -223,6 +226,7 @@ impl Context {
         self.undo_settings(&mark.settings, mark.changed_settings);
         (self.placeholders, self.temporary) = (mark.placeholders, mark.temporary);
         self.transaction.cursors = mark.cursors;
+        self.transaction.large_objects = mark.large_objects;
         self.undo_program_changes(mark.program_changes);
         let transaction = &mut self.transaction;
         let is_old = transaction.is_outdated || transaction.newest_snapshot.is_some();

@@ -42,6 +42,8 @@ pub(crate) struct SessionRoles {
     pub(crate) only_describes: bool,
     /// The expressions that are bound for the catalog come from the client.
     pub(crate) defines: bool,
+    /// See [`Context::as_server`].
+    pub(crate) is_server: bool,
 }
 
 impl SessionRoles {
@@ -64,6 +66,7 @@ impl SessionRoles {
             has_sql_privileges: false,
             only_describes: false,
             defines: false,
+            is_server: false,
         }
     }
 
@@ -216,6 +219,20 @@ impl Context {
         let result = inside(self);
         self.roles.lent_from = lent_from;
         self.settings.replace_definer(outer);
+        result
+    }
+
+    /// Runs statements of the server itself, which can create and name tables in `pg_catalog`.
+    pub(crate) fn as_server<T>(
+        &mut self,
+        inside: impl FnOnce(&mut Self) -> Result<T>,
+    ) -> Result<T> {
+        let owner = self.roles()?.bootstrap();
+        let outer = std::mem::replace(&mut self.roles.is_server, true);
+        // No function or type of a user must be found.
+        let path = std::mem::take(&mut self.settings.search_path);
+        let result = self.as_owner(owner, inside);
+        (self.roles.is_server, self.settings.search_path) = (outer, path);
         result
     }
 

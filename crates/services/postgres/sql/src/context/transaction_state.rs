@@ -13,6 +13,7 @@ use super::other_changes::Base;
 use crate::access::AccountChange;
 use crate::changefeeds::OpenPack;
 use crate::ddl::DatabaseCopy;
+use crate::large_objects::descriptors::Descriptors;
 use crate::outcome::Result;
 use crate::plpgsql::cursors::Cursors;
 use crate::settings::Isolation;
@@ -76,6 +77,7 @@ pub(crate) struct TransactionState {
     pub(crate) deferred: Deferred,
     /// Those that programs have opened, also before the running statement.
     pub(crate) cursors: Cursors,
+    pub(crate) large_objects: Descriptors,
 }
 
 impl TransactionState {

@@ -196,7 +196,7 @@ fn resolve(context: &mut Context, object: &ObjectRef) -> Result<Option<u32>> {
             crate::bind::Binder::new(context, Vec::new()).collation_named(&names::parts(name))?
         }
         ObjectRef::SearchConfiguration(name) => super::search::find(context, name)?.oid(),
-        ObjectRef::Database(_) => return Ok(None),
+        ObjectRef::Database(_) | ObjectRef::LargeObject(_) => return Ok(None),
     };
     let found = catalog.securable(oid).filter(|_| oid >= FIRST_STORAGE || oid == PUBLIC);
     if let Some(schema) = found.and_then(|found| found.schema) {

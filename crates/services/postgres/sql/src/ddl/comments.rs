@@ -10,6 +10,7 @@ use super::{constraints, extensions, find_in, routines, triggers, user_types};
 use crate::bind::column_of;
 use crate::catalog::{Catalog, Relation};
 use crate::context::Context;
+use crate::large_objects::LargeObject;
 use crate::names::{folded, parts};
 use crate::outcome::{Result, refuse};
 
@@ -25,6 +26,9 @@ pub(super) fn run(
             relation.columns[position].comment = comment;
             Ok(())
         }),
+        Commented::LargeObject(oid) => {
+            LargeObject::owned(context, *oid)?.set_comment(context, comment.as_deref())
+        }
         Commented::Routine(kind, routine) => routines::comment(context, *kind, routine, comment),
         Commented::Trigger { name, table } => triggers::comment(context, name, table, comment),
         Commented::Constraint { name, table } => {

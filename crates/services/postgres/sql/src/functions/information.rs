@@ -128,7 +128,7 @@ pub(super) static FUNCTIONS: &[Function] = &[
     function("pg_relation_is_publishable", &[REGCLASS], BOOL, |_, _, _| Ok(Datum::Bool(true)))
         .stable(),
     function("obj_description", &[OID], TEXT, |c, a, _| description(c, &a[0], 0)).stable(),
-    function("obj_description", &[OID, NAME], TEXT, |c, a, _| description(c, &a[0], 0)).stable(),
+    function("obj_description", &[OID, NAME], TEXT, |c, a, _| description_in(c, a)).stable(),
     function("col_description", &[OID, INT4], TEXT, |c, a, _| {
         description(c, &a[0], a[1].as_int().unwrap_or(0))
     })
@@ -257,6 +257,16 @@ fn setting(context: &Context, name: &Datum, missing_ok: bool) -> Result<Datum> {
         Err(_) if missing_ok => Ok(Datum::Null),
         value => Ok(Datum::text(value?)),
     }
+}
+
+/// The second argument names the catalog. Only large objects have numbers of their own.
+fn description_in(context: &mut Context, arguments: &[Datum]) -> Result<Datum> {
+    if arguments[1].as_text() != "pg_largeobject" {
+        return description(context, &arguments[0], 0);
+    }
+    let object = arguments[0].as_int().and_then(|oid| u32::try_from(oid).ok()).unwrap_or(0);
+    let found = crate::large_objects::comments(context, Some(object))?.pop();
+    Ok(found.and_then(|mut row| row.pop()).unwrap_or(Datum::Null))
 }
 
 /// The comment on an object, or on one of its columns.

@@ -88,6 +88,7 @@ pub(super) static FUNCTIONS: &[Function] = &[
             "n" => Kind::Schema,
             "T" | "l" => Kind::Type,
             "d" => Kind::Database,
+            "L" => Kind::LargeObject,
             _ => return Ok(Datum::Null),
         };
         Ok(acl_value(Some(&Acl::initial(kind, &role_name(c, &a[1])?))))

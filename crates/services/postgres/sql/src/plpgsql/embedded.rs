@@ -384,6 +384,11 @@ fn run_quoted(
     }
 }
 
+/// Runs a statement of the server within the current one.
+pub(crate) fn run_for_rows(plan: &Plan, run: Run, context: &mut Context) -> Result<Vec<Row>> {
+    Ok(run_plan(plan, run, Wanted::All, context)?.rows)
+}
+
 fn run_plan(plan: &Plan, run: Run, wanted: Wanted, context: &mut Context) -> Result<Answer> {
     let command = match &*plan.kind {
         PlanKind::Insert(_) => Some("INSERT"),

@@ -15,11 +15,11 @@ use super::portal::{Portal, may_be_narrow};
 use super::{Session, Task, missing};
 use crate::context::Context;
 use crate::limits;
-use crate::outcome::{Result, refuse};
+use crate::outcome::{Fail, Result, refuse};
 use crate::plan::Plan;
 use crate::session::prepared::Prepared;
 use crate::settings::Isolation;
-use crate::step::{Format, Request, Step, TransactionStatus};
+use crate::step::{FAST_PATH, Format, Request, Step, TransactionStatus};
 
 impl Session {
     /// Whether the request that was just started will ask for a snapshot before it reads anything.
@@ -102,6 +102,12 @@ impl Session {
                 self.context.has_moved_held_cursor |= found.kept;
                 let ends_transaction = *sync_follows && !self.has_copied_in;
                 let result = self.run_portal(&mut found, *row_limit, ends_transaction);
+                if portal == FAST_PATH {
+                    self.answer_as_call();
+                    if matches!(result, Ok(true) | Err(Fail::Error(_))) {
+                        return result;
+                    }
+                }
                 self.context.portals.insert(portal.clone(), found);
                 result
             }
@@ -197,18 +203,24 @@ impl Session {
         let Request::Bind { parameters, parameter_formats, result_formats, .. } = request else {
             return Ok(true);
         };
-        if !name.is_empty() && self.context.portals.contains_key(name) {
+        if !name.is_empty() && name != FAST_PATH && self.context.portals.contains_key(name) {
             return refuse(state::DUPLICATE_CURSOR, format!("cursor \"{name}\" already exists"));
         }
         if self.context.portals.len() >= limits::PORTALS {
             return refuse(state::PROGRAM_LIMIT, "the session has too many open portals");
         }
-        let statement = self.context.use_statement(statement)?;
+        let (statement, declared) = match statement.strip_prefix(FAST_PATH) {
+            Some(function) => {
+                let (call, types) = self.call_by_number(function, parameters.len())?;
+                (call, Some(types))
+            }
+            None => (self.context.use_statement(statement)?, None),
+        };
         if let Some(plan) = self.described_plan(&statement)? {
             statement.check_columns(&plan)?;
         }
         // The plan may be another one by now. The client sends what it was told.
-        let types = statement.told_parameters();
+        let types = declared.as_deref().unwrap_or(statement.told_parameters());
         if types.len() != parameters.len() {
             let message = format!(
                 "bind message supplies {} parameters, but prepared statement \"\" requires {}",
@@ -230,7 +242,7 @@ impl Session {
         let mut portal = Portal::new(statement, values, Formats::of(result_formats));
         portal.since = self.context.now;
         self.context.portals.insert(name.to_owned(), Box::new(portal));
-        self.steps.push_back(Step::Bound);
+        self.steps.extend((name != FAST_PATH).then_some(Step::Bound));
         Ok(true)
     }
 

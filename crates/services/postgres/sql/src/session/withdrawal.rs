@@ -87,6 +87,7 @@ impl Session {
             && self.autonomous.is_none()
             && self.context.transaction.id.is_none()
             && self.context.portals.keys().all(|other| other.is_empty() || other == name)
+            && self.context.transaction.large_objects.is_unused()
             && !self.context.locks.holds_advisory()
             && self.context.listen_changes() == 0
             && !self.is_pinned();

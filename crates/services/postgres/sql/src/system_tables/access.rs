@@ -16,6 +16,7 @@ use crate::access::{
 use crate::catalog::databases::Databases;
 use crate::catalog::{Catalog, FIRST_STORAGE, PUBLIC};
 use crate::context::Context;
+use crate::large_objects;
 use crate::outcome::{Result, refuse};
 use crate::settings::PostgresVersion;
 
@@ -82,6 +83,10 @@ pub(super) fn complete(context: &mut Context, catalog: &Catalog, table: &mut Tab
         "pg_policy" => policies(catalog, &roles, table),
         "pg_default_acl" => default_privileges(catalog, &roles, table),
         "pg_description" => {
+            for row in large_objects::comments(context, None)? {
+                let (object, text) = (row[0].as_int().unwrap_or(0), row[1].as_text().to_owned());
+                describe(large_objects::CLASS, object as u32, Some(&text), table);
+            }
             let all = catalog.relations.values().flat_map(|one| &one.row_security.policies);
             all.for_each(|policy| describe(PG_POLICY, policy.oid, policy.comment.as_ref(), table));
         }
@@ -294,6 +299,7 @@ fn default_privileges(catalog: &Catalog, roles: &Roles, table: &mut Table) {
             ObjectKind::Function => 'f',
             ObjectKind::Type => 'T',
             ObjectKind::Schema => 'n',
+            ObjectKind::LargeObject => 'L',
             ObjectKind::Table | ObjectKind::Column | ObjectKind::Database => 'r',
         };
         table.add(&[

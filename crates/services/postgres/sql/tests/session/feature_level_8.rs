@@ -39,7 +39,7 @@ fn definitions_with_newer_clauses() {
 fn extensions_and_their_functions() {
     need_level_8(&[
         "create extension fuzzystrmatch",
-        "create extension earthdistance cascade",
+        "create extension cube",
         "create extension tsm_system_rows",
         "create index on t (soundex(b))",
         "alter table t add check (cube_dim(cube(a)) = 1)",
@@ -49,4 +49,9 @@ fn extensions_and_their_functions() {
 #[test]
 fn text_search_configurations() {
     need_level_8(&["create text search configuration plain (copy = simple)"]);
+}
+
+#[test]
+fn large_objects() {
+    need_level_8(&["select lo_create(7)", "create view contents as select lo_get(7)"]);
 }

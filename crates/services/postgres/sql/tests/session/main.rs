@@ -11,6 +11,7 @@ mod ignored_clauses;
 mod inverted_indexes;
 mod isolation;
 mod key_formats;
+mod large_objects;
 mod large_writes;
 mod locks;
 mod long_rows;

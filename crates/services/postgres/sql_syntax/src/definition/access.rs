@@ -39,6 +39,7 @@ pub enum ObjectRef {
     Collation(Name),
     SearchConfiguration(Name),
     Database(String),
+    LargeObject(u32),
 }
 
 #[derive(Clone, Debug)]
@@ -118,6 +119,7 @@ pub enum GrantedKind {
     Schema,
     Type,
     Database,
+    LargeObject,
 }
 
 #[derive(Clone, Debug)]

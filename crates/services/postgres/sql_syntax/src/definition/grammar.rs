@@ -17,12 +17,14 @@ mod tables;
 mod triggers;
 mod user_types;
 
-use super::{CollatedType, CreateSchema, Definition, ObjectKind, RoutineKind, StorageParameter};
+use super::{
+    CollatedType, CreateSchema, Definition, ObjectKind, ObjectRef, RoutineKind, StorageParameter,
+};
 use crate::tree::{Ident, Name};
 use crate::{Error, Parser, Result};
 
 /// The kinds of objects that cannot be created, each as the tag of its DROP.
-const MISSING_KINDS: [&str; 21] = [
+const MISSING_KINDS: [&str; 20] = [
     "DROP ACCESS METHOD",
     "DROP CAST",
     "DROP CONVERSION",
@@ -30,7 +32,6 @@ const MISSING_KINDS: [&str; 21] = [
     "DROP FOREIGN DATA WRAPPER",
     "DROP FOREIGN TABLE",
     "DROP LANGUAGE",
-    "DROP LARGE OBJECT",
     "DROP OPERATOR CLASS",
     "DROP OPERATOR FAMILY",
     "DROP OPERATOR",
@@ -160,6 +161,10 @@ fn create(parser: &mut Parser<'_>) -> Result<Definition> {
 
 fn alter(parser: &mut Parser<'_>) -> Result<Definition> {
     parser.expect("alter")?;
+    if parser.take_all(&["large", "object"]) {
+        let object = ObjectRef::LargeObject(parser.oid()?);
+        return access::owner_to(parser, "ALTER LARGE OBJECT", object);
+    }
     if let Some(tag) = missing_kind(parser) {
         return Err(missing(parser, "ALTER", tag));
     }

@@ -94,6 +94,15 @@ impl Parser<'_> {
 
     /// An integer with an optional sign.
     pub fn integer(&mut self) -> Result<i64> {
+        self.number_of_type()
+    }
+
+    /// The number of a large object.
+    pub(crate) fn oid(&mut self) -> Result<u32> {
+        self.number_of_type()
+    }
+
+    fn number_of_type<T: std::str::FromStr>(&mut self) -> Result<T> {
         let mark = self.mark();
         self.number()?.parse().map_err(|_| {
             self.rewind(mark.max(self.mark() - 1));

@@ -1,7 +1,8 @@
 //! Mapping: what a configuration makes of each kind of token.
 //!
 //! A configuration lists dictionaries for a kind, and asks them in turn. `unaccent` passes a token
-//! on to the next one, and each other dictionary knows every word. So only the first of these counts.
+//! on to the next one, and each other dictionary knows every word. So only the first of these
+//! counts.
 
 use super::dictionaries::{Configuration, Dictionary};
 use super::tokens::{ALL_KINDS, Kind};

@@ -210,15 +210,7 @@ fn read_value(bytes: &[u8], data_type: DataType, forms: &Forms<'_>) -> Result<Da
         oid::MACADDR | oid::MACADDR8 => {
             super::mac_address::of_bytes(bytes, data_type).ok_or_else(bad)?
         }
-        oid::TIMETZ => {
-            let (micros, zone) = bytes.split_at_checked(8).ok_or_else(bad)?;
-            let micros = i64::from_be_bytes(fixed(micros).ok_or_else(bad)?);
-            let offset = -i64::from(i32::from_be_bytes(fixed(zone).ok_or_else(bad)?));
-            if !(0..=MICROS_PER_DAY).contains(&micros) || offset.abs() >= 57_600 {
-                return Err(bad());
-            }
-            Datum::Int(ZonedTime { micros, offset }.packed())
-        }
+        oid::TIMETZ => read_zoned_time(bytes).ok_or_else(bad)?,
         oid::TSVECTOR => crate::search::vector::read_binary(bytes)?,
         other if range::is_any(other) => range::read_binary(bytes, data_type, forms)?,
         oid::TSQUERY => crate::search::query::read_binary(bytes)?,
@@ -243,6 +235,14 @@ fn read_value(bytes: &[u8], data_type: DataType, forms: &Forms<'_>) -> Result<Da
         }
         _ => Datum::Int(i64::from(u32::from_be_bytes(fixed(bytes).ok_or_else(bad)?))),
     })
+}
+
+fn read_zoned_time(bytes: &[u8]) -> Option<Datum> {
+    let (micros, zone) = bytes.split_at_checked(8)?;
+    let micros = i64::from_be_bytes(fixed(micros)?);
+    let offset = -i64::from(i32::from_be_bytes(fixed(zone)?));
+    let is_valid = (0..=MICROS_PER_DAY).contains(&micros) && offset.abs() < 57_600;
+    is_valid.then(|| Datum::Int(ZonedTime { micros, offset }.packed()))
 }
 
 fn fixed<const LENGTH: usize>(bytes: &[u8]) -> Option<[u8; LENGTH]> {

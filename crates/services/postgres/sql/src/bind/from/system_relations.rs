@@ -7,11 +7,13 @@ use sql_types::error::state;
 use sql_types::value::data_type::DataType;
 use sql_types::value::datum::Datum;
 
-use super::Source;
+use super::{Source, derived, own};
+use crate::access::Principal;
 use crate::bind::Binder;
 use crate::bind::scope::ScopeColumn;
 use crate::catalog::extensions::STATEMENTS;
 use crate::catalog::system::{self, SystemRelation};
+use crate::large_objects::{self, view_behind};
 use crate::outcome::{Result, refuse};
 use crate::plan::{Expr, Node};
 
@@ -67,7 +69,9 @@ impl Binder<'_> {
         relation: &'static SystemRelation,
         table: &str,
     ) -> Result<Source> {
-        self.catalog()?;
+        if let Some(query) = view_behind(&relation.name, &*self.catalog()?) {
+            return self.large_objects_source(relation, &query, table);
+        }
         if relation.name == system::DEAD_LETTERS && (self.is_kept || self.views > 0) {
             let message = format!(
                 "a view cannot read {}: it would do so with the permissions of the user who reads \
@@ -85,6 +89,32 @@ impl Binder<'_> {
         // The author of a view or policy could have root pass the verifiers to a function.
         let is_stored = self.is_kept || self.views > 0;
         Ok(Source::new(if is_stored { without_verifiers(scan, relation) } else { scan }, columns))
+    }
+
+    /// All roles may list the objects. Their pages need the right to read everything.
+    fn large_objects_source(
+        &mut self,
+        relation: &SystemRelation,
+        query: &str,
+        table: &str,
+    ) -> Result<Source> {
+        // The author of a view or policy must not get the pages with the rights of its user.
+        let current = self.context.principal()?;
+        let reads_all = |role: &Principal| role.administers() || role.permissions.reads;
+        let may_read = reads_all(&current) && self.views == 0 && !self.is_kept;
+        if relation.oid == large_objects::CLASS && !may_read {
+            let message = format!("permission denied for table {}", relation.name);
+            return refuse(state::INSUFFICIENT_PRIVILEGE, message);
+        }
+        let query = sql_syntax::parse_query(query)?;
+        let owner = self.context.roles()?.bootstrap();
+        let owner = Some(self.context.roles.principal(owner));
+        let outer = std::mem::replace(&mut self.context.roles.is_server, true);
+        let bound = self.as_role(owner, |binder| binder.view_query(&query));
+        self.context.roles.is_server = outer;
+        let mut source = derived(bound?, Some(table.to_owned()));
+        own(&mut source.columns, relation.oid);
+        Ok(source)
     }
 }
 

@@ -403,11 +403,8 @@ impl Binder<'_> {
             target.conditions.iter_mut().for_each(|inner| inner.is_checked = true);
         }
         if let Some(condition) = view.condition {
-            target.conditions.push(ViewCondition {
-                layer,
-                condition,
-                is_checked: option.is_some(),
-            });
+            let is_checked = option.is_some();
+            target.conditions.push(ViewCondition { layer, condition, is_checked });
         }
         if relation.has_option("security_barrier") {
             target.barriers.push(target.conditions.len());

@@ -140,6 +140,7 @@ fn of_grant(grant: &Grant) -> String {
         GrantedKind::Schema => "SCHEMA",
         GrantedKind::Type => "TYPE",
         GrantedKind::Database => "DATABASE",
+        GrantedKind::LargeObject => "LARGE OBJECT",
     };
     let option = if grant.grant_option { " (GRANT OPTION)" } else { "" };
     format!("{verb} {privileges} ON {kind} {objects} {to} {}{option}", roles(&grant.grantees))
@@ -224,6 +225,7 @@ fn object(named: &ObjectRef) -> String {
         | ObjectRef::Type(name)
         | ObjectRef::Collation(name)
         | ObjectRef::SearchConfiguration(name) => dotted(name),
+        ObjectRef::LargeObject(oid) => oid.to_string(),
         ObjectRef::Routine(_, signature) => dotted(&signature.name),
         ObjectRef::Schema(name) | ObjectRef::Database(name) => quoted(name),
     }

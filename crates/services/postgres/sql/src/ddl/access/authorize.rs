@@ -251,7 +251,9 @@ fn comment(context: &mut Context, object: &Commented) -> Result<()> {
         Commented::Column { table, .. }
         | Commented::Trigger { table, .. }
         | Commented::Constraint { table, .. } => own(context, Lookup::Relation, table),
-        Commented::Routine(..) | Commented::DomainConstraint { .. } => Ok(()),
+        Commented::Routine(..) | Commented::DomainConstraint { .. } | Commented::LargeObject(_) => {
+            Ok(())
+        }
     }
 }
 

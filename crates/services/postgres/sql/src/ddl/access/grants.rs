@@ -11,6 +11,7 @@ use crate::access::{
 use crate::bind::column_of;
 use crate::catalog::{Catalog, Relation};
 use crate::context::Context;
+use crate::large_objects::{LargeObject, Purpose};
 use crate::outcome::{Result, refuse};
 use crate::settings::PostgresVersion;
 
@@ -38,6 +39,7 @@ pub(super) fn run(context: &mut Context, grant: &Grant) -> Result<()> {
         GrantedKind::Schema => ObjectKind::Schema,
         GrantedKind::Type => ObjectKind::Type,
         GrantedKind::Database => ObjectKind::Database,
+        GrantedKind::LargeObject => ObjectKind::LargeObject,
     };
     let change = GrantChange { grant, kind, grantees: grantees(context, &grant.grantees)? };
     if grant.grant_option && !grant.revokes && change.grantees.iter().any(|one| one == PUBLIC_ROLE)
@@ -53,6 +55,7 @@ pub(super) fn run(context: &mut Context, grant: &Grant) -> Result<()> {
             for object in objects {
                 match (object, resolve(context, object)?) {
                     (ObjectRef::Database(name), _) => change.on_database(context, name)?,
+                    (ObjectRef::LargeObject(oid), _) => change.on_large_object(context, *oid)?,
                     (_, Some(oid)) => oids.push(oid),
                     (_, None) => warn_of_builtin(context),
                 }
@@ -107,7 +110,7 @@ pub(super) fn privileges_named(name: &str, kind: ObjectKind) -> Result<Privilege
         None => refuse(state::SYNTAX_ERROR, format!("unrecognized privilege type \"{name}\"")),
         Some(found) if kind.grantable().has_any(found) => Ok(found),
         Some(found) => {
-            let kind = format!("{kind:?}").to_lowercase();
+            let kind = format!("{kind:?}").replace("Object", " object").to_lowercase();
             refuse(INVALID_GRANT, format!("invalid privilege type {} for {kind}", found.name()))
         }
     }
@@ -147,6 +150,13 @@ impl GrantChange<'_> {
         context.change_directory(|directory| {
             directory.databases.entry(roles.database).or_default().access = changed;
         })
+    }
+
+    fn on_large_object(&self, context: &mut Context, oid: u32) -> Result<()> {
+        let (object, principal) =
+            (LargeObject::find(context, oid, Purpose::Write)?, context.principal()?);
+        let changed = self.applied(context, &principal, object.securable(), None)?;
+        object.set_access(context, &changed)
     }
 
     /// The privileges that it names, for the whole object and for single columns.

@@ -8,9 +8,11 @@ use sql_types::error::{Error, state};
 
 use super::{enroll, existing_role, name_of, new_owner, resolve, roles_in, skip_or_fail};
 use crate::access::{Access, ObjectKind, Principal, Privileges, Roles, Securable, denied};
-use crate::catalog::{Catalog, Relation};
+use crate::catalog::{Catalog, PG_CATALOG, Relation};
 use crate::context::Context;
 use crate::ddl::{drops, is_index, skipping};
+use crate::large_objects::LargeObject;
+use crate::large_objects::owners::change_all as change_large_objects;
 use crate::outcome::{Fail, Result, refuse};
 
 pub(super) fn alter(
@@ -21,6 +23,7 @@ pub(super) fn alter(
 ) -> Result<()> {
     match object {
         ObjectRef::Database(name) => return alter_database(context, name, owner),
+        ObjectRef::LargeObject(oid) => return alter_large_object(context, *oid, owner),
         // It has the owner of its table.
         ObjectRef::Relation(name) if is_index(context, name)? => return Ok(()),
         _ => {}
@@ -77,6 +80,7 @@ fn checked_owner(
         _ if context.principal()?.administers() => {}
         Some(schema) if context.roles.principal(&owner).has(Privileges::CREATE, schema) => {}
         Some(schema) => return Err(denied(schema).into()),
+        None if object.kind == ObjectKind::LargeObject => {}
         None => context.require_on_database(Privileges::CREATE)?,
     }
     Ok(Some(owner))
@@ -92,6 +96,14 @@ pub(super) fn set_owner(catalog: &mut Catalog, oid: u32, owner: &str) {
     for oid in linked.map(|one| one.oid).chain([oid]).collect::<Vec<_>>() {
         catalog.change_access(oid, |access| access.set_owner(owner));
     }
+}
+
+fn alter_large_object(context: &mut Context, oid: u32, owner: &RoleName) -> Result<()> {
+    let object = LargeObject::owned(context, oid)?;
+    let Some(owner) = checked_owner(context, object.securable(), owner)? else { return Ok(()) };
+    let mut access = object.access.clone();
+    access.set_owner(&owner);
+    object.set_access(context, &access)
 }
 
 fn alter_database(context: &mut Context, name: &str, owner: &RoleName) -> Result<()> {
@@ -136,7 +148,8 @@ fn own_roles(context: &mut Context, roles: &[RoleName], action: &str) -> Result<
 fn owned<'a>(catalog: &'a Catalog, roles: &[String]) -> Vec<Securable<'a>> {
     let is_owned =
         |one: &Securable<'_>| one.access.owner.as_ref().is_some_and(|it| roles.contains(it));
-    catalog.securables().filter(is_owned).collect()
+    // The tables of large objects belong to the server.
+    catalog.securables().filter(is_owned).filter(|one| one.schema != Some(PG_CATALOG)).collect()
 }
 
 pub(super) fn reassign(context: &mut Context, roles: &[RoleName], to: &RoleName) -> Result<()> {
@@ -166,6 +179,12 @@ pub(super) fn reassign(context: &mut Context, roles: &[RoleName], to: &RoleName)
             }
         }
     })?;
+    change_large_objects(context, &roles, |access| {
+        if roles.iter().any(|role| role == access.owner()) {
+            access.set_owner(&to);
+        }
+        true
+    })?;
     let before = context.catalog()?;
     context.change_catalog(|_, catalog| {
         for object in owned(&before, &roles) {
@@ -186,6 +205,12 @@ pub(super) fn drop(context: &mut Context, roles: &[RoleName], cascade: bool) -> 
         return refuse(state::DEPENDENT_OBJECTS, message);
     }
     let (before, principal) = (context.catalog()?, context.principal()?);
+    change_large_objects(context, &roles, |access| {
+        if principal.permissions.writes || principal.owns(access) {
+            roles.iter().for_each(|role| access.remove_grantee(role));
+        }
+        !roles.iter().any(|role| role == access.owner())
+    })?;
     let objects = owned(&before, &roles);
     context.change_catalog(|context, catalog| {
         // What the roles' own objects take along is checked below, and not worth a notice.

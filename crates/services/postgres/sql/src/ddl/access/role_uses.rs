@@ -3,12 +3,14 @@
 use std::sync::Arc;
 
 use sql_transactions::Check;
+use sql_types::error::Error;
 
 use crate::access::Securable;
 use crate::catalog::Relation;
 use crate::catalog::databases::Databases;
 use crate::catalog::{self, Catalog, root_key};
 use crate::context::Context;
+use crate::large_objects::owners;
 use crate::outcome::Result;
 
 /// Uses that an error names.
@@ -36,9 +38,12 @@ fn each_catalog(
 /// Describes what keeps a role from being dropped.
 pub(super) fn find(context: &mut Context, role: &str) -> Result<Vec<String>> {
     let (roles, mut uses) = (context.roles()?, Vec::new());
-    each_catalog(context, |_, name, catalog| {
+    each_catalog(context, |context, name, catalog| {
         uses.extend(use_of(roles.in_database(catalog.database, name).database(), role));
-        match uses_in(catalog, role) {
+        let objects = owners::naming(context, catalog, &[role.to_owned()], SHOWN_USES)?;
+        let mut found = uses_in(catalog, role);
+        found.extend(objects.iter().filter_map(|object| use_of(object.securable(), role)));
+        match found {
             found if catalog.database == roles.database || found.is_empty() => uses.extend(found),
             found if found.len() == 1 => uses.push(format!("1 object in database {name}")),
             found => uses.push(format!("{} objects in database {name}", found.len())),
@@ -74,7 +79,8 @@ fn uses_in(catalog: &Catalog, role: &str) -> Vec<String> {
 
 pub(super) fn rename(context: &mut Context, old: &str, new: &str) -> Result<()> {
     move_settings(context, old, Some(new))?;
-    each_catalog(context, |context, _, before| {
+    each_catalog(context, |context, name, before| {
+        rename_in_large_objects(context, (name, before), old, new)?;
         if uses_in(before, old).is_empty() {
             return Ok(());
         }
@@ -88,6 +94,27 @@ pub(super) fn rename(context: &mut Context, old: &str, new: &str) -> Result<()> 
         rename_in(&mut after, old, new);
         catalog::save(context.transaction()?, before, &mut after)
     })
+}
+
+/// A statement can write only the tables of its own database.
+fn rename_in_large_objects(
+    context: &mut Context,
+    (database, catalog): (&str, &Catalog),
+    old: &str,
+    new: &str,
+) -> Result<()> {
+    let roles = [old.to_owned()];
+    if catalog.database == context.known_catalog.database {
+        return owners::change_all(context, &roles, |access| {
+            access.replace_role(old, new);
+            true
+        });
+    }
+    if owners::naming(context, catalog, &roles, 1)?.is_empty() {
+        return Ok(());
+    }
+    let error = Error::unsupported("Renaming a role that large objects of another database name");
+    Err(error.hint(format!("Run this statement in the database {database}.")).into())
 }
 
 fn rename_in(catalog: &mut Catalog, old: &str, new: &str) {

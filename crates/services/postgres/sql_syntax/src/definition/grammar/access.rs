@@ -166,11 +166,16 @@ fn objects(parser: &mut Parser<'_>) -> Result<(GrantedKind, Granted)> {
         return Ok((GrantedKind::Routine(kind), Granted::Named(routines.collect())));
     }
     let kind = match word {
-        "language" | "tablespace" | "foreign" | "large" | "parameter" => {
+        "language" | "tablespace" | "foreign" | "parameter" => {
             while !parser.at_end() && !matches!(parser.word(), "to" | "from") {
                 parser.advance();
             }
             return Ok((GrantedKind::Type, Granted::Other));
+        }
+        "large" => {
+            parser.expect_all(&["large", "object"])?;
+            let objects = parser.list(|parser| parser.oid().map(ObjectRef::LargeObject))?;
+            return Ok((GrantedKind::LargeObject, Granted::Named(objects)));
         }
         "sequence" => GrantedKind::Sequence,
         "schema" => GrantedKind::Schema,

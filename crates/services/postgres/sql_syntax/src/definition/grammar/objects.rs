@@ -98,6 +98,8 @@ pub(super) fn comment(parser: &mut Parser<'_>) -> Result<Definition> {
         Commented::Routine(kind, routines::signature(parser)?)
     } else if let Some(kind) = object_kind(parser) {
         Commented::Named(kind, name_rule(kind)(parser)?)
+    } else if parser.take_all(&["large", "object"]) {
+        Commented::LargeObject(parser.oid()?)
     } else if parser.at("statistics") {
         return change_statistics(parser, "COMMENT");
     } else {
