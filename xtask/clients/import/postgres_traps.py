@@ -65,6 +65,22 @@ def views_of_materialized_views_arrive():
     equal(sql(new, "table shown"), "4")
 
 
+def large_objects_arrive_at_the_cutover():
+    old, new = pair(ITEMS + r"""create role archivist; create role visitor;
+        select lo_from_bytea(1000 + n, int4send(n)) from generate_series(1, 600) n;
+        select lo_create(7), lo_from_bytea(4000000000, convert_to(repeat('abc', 1500000), 'UTF8'));
+        alter large object 7 owner to archivist; comment on large object 7 is 'it''s \ empty';
+        grant select on large object 7 to visitor with grant option; grant update on large object 1001 to public;""")
+    mentions(fails("postgres", old, new, "--check"), "large objects are copied by --finish", "ROLE archivist", "ROLE visitor")
+    following(old, new).kill()
+    sql(old, "select lo_put(1002, 9, 'late'), lo_unlink(1003)")
+    sql(new, "select lo_from_bytea(1003, 'gone'), lo_from_bytea(1004, 'of a copy that was cut short')")
+    mentions(succeeds("postgres", old, new, "--finish"), "copied 601 large objects")
+    objects = """select oid, lomowner::regrole, md5(lo_get(oid)), obj_description(oid, 'pg_largeobject'),
+        array(select unnest(lomacl)::text collate "C" order by 1) from pg_largeobject_metadata order by 1"""
+    equal(sql(new, objects), sql(old, objects))
+
+
 def the_check_lists_every_obstacle_and_the_old_application_is_unharmed():
     with Postgres("wal_level=replica") as server:
         old, new = databases(server, CLUSTER)
@@ -74,12 +90,11 @@ def the_check_lists_every_obstacle_and_the_old_application_is_unharmed():
             create table computed (n int, id int generated always as (n + 1) stored primary key);
             create unlogged table cache (id int primary key);
             create table prices (id int primary key, price money);
-            create rule quiet as on delete to items do instead nothing;
-            select lo_create(0);""")
+            create rule quiet as on delete to items do instead nothing;""")
         sql(new, "create table cache (id int)")
         for options in (["--check"], []):
             said = fails("postgres", old, new, *options)
-            mentions(said, "wal_level", "large objects", "TABLE public.cache: it is unlogged", "already exists",
+            mentions(said, "wal_level", "TABLE public.cache: it is unlogged", "already exists",
                      "TABLE public.prices", "RULE public.items quiet", "nothing was changed",
                      *(f"TABLE public.{table}: it has no replica identity" for table in ("log", "deferred", "computed")))
         sql(old, "update log set line = 'y'")
@@ -336,6 +351,7 @@ with Postgres() as SERVER, quorate(1) as CLUSTER:
     run([
         every_trap_arrives_as_it_is,
         views_of_materialized_views_arrive,
+        large_objects_arrive_at_the_cutover,
         the_check_lists_every_obstacle_and_the_old_application_is_unharmed,
         skipped_objects_stay_behind,
         the_check_names_causes_roles_and_functions,

@@ -46,6 +46,9 @@ pub(crate) const LIBRARY_BYTES_MAX: usize = 256 << 10;
 
 /// Bytes of rows that one transaction copies, about.
 pub(crate) const COPY_BYTES: usize = 4 << 20;
+/// Large objects that are compared at once, and the bytes of one that a statement reads.
+pub(crate) const LARGE_OBJECT_BATCH: usize = 500;
+pub(crate) const LARGE_OBJECT_PIECE_BYTES: usize = 1 << 20;
 /// Transactions are applied together until they have so many changes, or the first is so old …
 pub(crate) const BATCH_CHANGES: usize = 500;
 pub(crate) const BATCH_TIME: Duration = Duration::from_millis(250);

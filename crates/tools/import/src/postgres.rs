@@ -23,6 +23,7 @@ mod dump;
 mod equivalence;
 mod follower;
 mod function_bodies;
+mod large_objects;
 mod materialized_views;
 mod parallel;
 mod pgoutput;

@@ -7,7 +7,7 @@ use super::catalog::{self, Name};
 use super::session::{AS_REPLICA, Session, literal};
 use super::skips::UNREADABLE;
 use super::state::PREFIX;
-use super::{Import, Sessions};
+use super::{Import, Sessions, large_objects};
 use crate::failure::{Failure, Result};
 use crate::progress::warn;
 
@@ -31,8 +31,8 @@ const OF_SERVER: [(&str, &str); 6] = [
         "creating a publication needs the privilege CREATE on the old database",
     ),
     (
-        "exists (select from pg_largeobject_metadata)",
-        "the old database has large objects, which Quorate lacks: move them to bytea columns",
+        large_objects::UNREADABLE,
+        "the user cannot read all large objects: grant SELECT on them, or import as a superuser",
     ),
     (
         "exists (select from pg_namespace where nspname = 'quorate_import')",
@@ -65,7 +65,11 @@ const OF_TABLE: [(&str, &str); 6] = [
 ];
 
 /// Conditions of the old server, with their warnings.
-const WARNINGS: [(&str, &str); 2] = [
+const WARNINGS: [(&str, &str); 3] = [
+    (
+        "exists (select from pg_largeobject_metadata)",
+        "large objects are copied by --finish, while the writers pause",
+    ),
     (
         "exists (select from pg_db_role_setting join pg_database d on d.oid = setdatabase \
         where datname = current_database())",

@@ -12,7 +12,8 @@ use super::pgoutput::Lsn;
 use super::session::{Reconnecting, Session, literal};
 use super::state::{Phase, State};
 use super::{
-    Checksums, Import, Sessions, blockers, checksums, materialized_views, publication, roles, skips,
+    Checksums, Import, Sessions, blockers, checksums, large_objects, materialized_views,
+    publication, roles, skips,
 };
 use crate::failure::{Failure, Result, permanent, retrying};
 use crate::limits::{DRIFT_REST_MIN, POLL_INTERVAL};
@@ -80,6 +81,7 @@ fn complete(import: &Import, checksums: Checksums, accepted: &BTreeSet<String>) 
         Checksums::Skipped => Vec::new(),
     };
     if differences.is_empty() {
+        retrying(|_| large_objects::copy(&mut import.connect()?, &state.skipped))?;
         retrying(|_| refresh_views(import, state, &schemas.present))?;
         retrying(|_| set_sequences(&mut import.connect()?, state, &schemas.present))?;
     }
@@ -90,6 +92,8 @@ fn complete(import: &Import, checksums: Checksums, accepted: &BTreeSet<String>) 
         || (later.transactions, &later.tables) != (state.transactions, &state.tables)
         || retrying(|_| skips::dump(import, &mut Session::open(&import.old)?, &state.skipped))?
             != dump
+        || (differences.is_empty()
+            && retrying(|_| large_objects::differ(&mut import.connect()?, &state.skipped))?)
     {
         return permanent(STILL_WRITTEN);
     }

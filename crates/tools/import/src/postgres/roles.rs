@@ -1,13 +1,14 @@
-//! Compares the roles that matter to a database: those that its schema names, their members, and
-//! the groups of both. Quorate would load the schema without them, and drop their privileges.
+//! Compares the roles that matter to a database: those that its schema and its large objects name,
+//! their members, and the groups of both. Quorate would load the schema without them, and drop
+//! their privileges.
 //!
 //! So an import creates those that are missing. Between roles that Quorate has, it changes nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Sessions;
 use super::dump::{Dump, tokens};
 use super::session::{Session, identifier};
+use super::{Sessions, large_objects};
 use crate::failure::Result;
 
 /// Their members can use every database.
@@ -50,6 +51,7 @@ impl Missing {
         wanted.retain(|pair, _| !pair.iter().any(|role| is_skipped(role)));
         let definitions = dump.definitions.iter().filter(|it| !skipped.contains(&it.title));
         let mut roles: BTreeSet<String> = definitions.flat_map(|it| named(&it.sql)).collect();
+        roles.extend(large_objects::roles(old)?);
         roles.retain(|role| old_roles.contains(role) && !is_skipped(role));
         roles.extend(PREDEFINED.map(str::to_owned));
         for (from, to) in [(0, 1), (1, 0)] {
