@@ -25,6 +25,7 @@ mod rebuild;
 mod renames;
 mod routines;
 mod schemas;
+mod search;
 mod sequences;
 mod shards;
 mod temporary_views;
@@ -60,12 +61,13 @@ pub(crate) use user_types::system_rows::check_system_row_types;
 
 use self::indexes::{index_build, reindex};
 use self::user_types::domains;
-use crate::access::Privileges;
+use crate::access::{Privileges, denied};
 use crate::bind::{Binder, missing_relation};
 use crate::catalog::temporary;
 use crate::catalog::{Catalog, Relation, Schema, TEMPORARY_SCHEMA};
 use crate::context::Context;
 use crate::execute::evaluate::evaluate_all;
+use crate::large_objects::is_own_table;
 use crate::names;
 use crate::outcome::{Result, refuse};
 
@@ -147,7 +149,10 @@ fn define(context: &mut Context, definition: &Definition) -> Result<Option<usize
 
 fn define_type_or_code(context: &mut Context, definition: &Definition) -> Result<()> {
     match definition {
-        Definition::CreateExtension { name, if_not_exists, schema } => {
+        Definition::CreateExtension { name, if_not_exists, schema, cascade } => {
+            if *cascade {
+                extensions::create_required(context, name, schema.as_ref())?;
+            }
             extensions::create(context, name, *if_not_exists, schema.as_ref())
         }
         Definition::CreateType { name, definition } => {
@@ -160,6 +165,12 @@ fn define_type_or_code(context: &mut Context, definition: &Definition) -> Result
             collations::create(context, name, *if_not_exists, source)
         }
         Definition::AlterCollation { name, change } => collations::alter(context, name, change),
+        Definition::CreateSearchConfiguration { name, source } => {
+            search::create(context, name, source)
+        }
+        Definition::AlterSearchConfiguration { name, change } => {
+            search::alter(context, name, change)
+        }
         Definition::CreateRoutine(create) => routines::create(context, create),
         Definition::AlterRoutine { kind, routine, change } => {
             routines::alter(context, *kind, routine, change)
@@ -240,6 +251,9 @@ fn find_in(catalog: &Catalog, context: &Context, name: &Name) -> Result<Arc<Rela
     let parts: Vec<&str> = parts.iter().map(String::as_str).collect();
     let found = catalog.find_relation(&parts, &context.settings.search_path);
     match found.and_then(|oid| catalog.relation(oid)) {
+        Some(relation) if is_own_table(relation) && !context.roles.is_server => {
+            Err(denied(relation.securable()).into())
+        }
         Some(relation) => Ok(relation.clone()),
         None => Err(missing_relation(&parts).into()),
     }
@@ -265,6 +279,7 @@ fn target(catalog: &Catalog, context: &Context, name: &Name) -> Result<(u32, Str
         {
             Ok((schema, name))
         }
+        (Some(schema), _) if context.roles.is_server => Ok((schema, name)),
         (Some(_), _) => refuse(state::INSUFFICIENT_PRIVILEGE, "system catalogs cannot be changed"),
         (None, Some(schema)) => Err(Catalog::schema_missing(&schema).into()),
         (None, None) => refuse(state::INVALID_SCHEMA, "no schema has been selected to create in"),
@@ -327,7 +342,7 @@ fn has_level_7(context: &mut Context) -> Result<bool> {
 }
 
 /// Rejects a definition that nodes below this feature level would misread.
-fn require_level(context: &mut Context, level: u32, what: &str) -> Result<()> {
+pub(crate) fn require_level(context: &mut Context, level: u32, what: &str) -> Result<()> {
     if context.transaction()?.feature_level() >= level {
         return Ok(());
     }

@@ -16,9 +16,10 @@ use crate::access::{
 };
 use crate::catalog::{ConstraintKind, Relation};
 use crate::limits;
-use crate::outcome::{Result, refuse};
+use crate::outcome::{Fail, Result, refuse};
 use crate::partitions::ancestors;
 use crate::settings::PostgresVersion::V17;
+use crate::settings::SEARCH_LANGUAGE;
 
 /// The feature level from which CREATEROLE can need the admin option.
 const ADMIN_OPTION_LEVEL: u32 = 8;
@@ -41,6 +42,8 @@ pub(crate) struct SessionRoles {
     pub(crate) only_describes: bool,
     /// The expressions that are bound for the catalog come from the client.
     pub(crate) defines: bool,
+    /// See [`Context::as_server`].
+    pub(crate) is_server: bool,
 }
 
 impl SessionRoles {
@@ -63,6 +66,7 @@ impl SessionRoles {
             has_sql_privileges: false,
             only_describes: false,
             defines: false,
+            is_server: false,
         }
     }
 
@@ -218,6 +222,20 @@ impl Context {
         result
     }
 
+    /// Runs statements of the server itself, which can create and name tables in `pg_catalog`.
+    pub(crate) fn as_server<T>(
+        &mut self,
+        inside: impl FnOnce(&mut Self) -> Result<T>,
+    ) -> Result<T> {
+        let owner = self.roles()?.bootstrap();
+        let outer = std::mem::replace(&mut self.roles.is_server, true);
+        // No function or type of a user must be found.
+        let path = std::mem::take(&mut self.settings.search_path);
+        let result = self.as_owner(owner, inside);
+        (self.roles.is_server, self.settings.search_path) = (outer, path);
+        result
+    }
+
     /// The owner of a table, unless that is the current role. A table from before owners were
     /// stored has none, and its code runs with the privileges of the caller.
     pub(crate) fn other_owner<'a>(&self, table: &'a Relation) -> Option<&'a str> {
@@ -321,6 +339,13 @@ impl Context {
                 self.settings = own;
                 verified.map(drop)
             }
+            SEARCH_LANGUAGE => match self.search_configuration_named(value) {
+                Err(Fail::Error(error)) if error.code == state::UNDEFINED_OBJECT => {
+                    let message = format!("invalid value for parameter \"{name}\": \"{value}\"");
+                    refuse(state::INVALID_PARAMETER_VALUE, message)
+                }
+                found => found.map(drop),
+            },
             // It switches triggers and foreign keys off.
             "session_replication_role"
                 if value.eq_ignore_ascii_case("replica") && !self.principal()?.administers() =>

@@ -13,6 +13,7 @@ use super::other_changes::Base;
 use crate::access::AccountChange;
 use crate::changefeeds::OpenPack;
 use crate::ddl::DatabaseCopy;
+use crate::large_objects::descriptors::Descriptors;
 use crate::outcome::Result;
 use crate::plpgsql::cursors::Cursors;
 use crate::settings::Isolation;
@@ -59,6 +60,8 @@ pub(crate) struct TransactionState {
     pub(crate) open_pack: OpenPack,
     /// One of its statements is a DELETE.
     pub(crate) deletes: bool,
+    /// One of its updates has given a row another key. A rollback to a savepoint keeps this.
+    pub(crate) has_moved_rows: bool,
     /// Descriptions of what it drops or empties.
     pub(crate) destructive: Vec<String>,
     /// Descriptions of its statements for the audit log.
@@ -74,6 +77,7 @@ pub(crate) struct TransactionState {
     pub(crate) deferred: Deferred,
     /// Those that programs have opened, also before the running statement.
     pub(crate) cursors: Cursors,
+    pub(crate) large_objects: Descriptors,
 }
 
 impl TransactionState {

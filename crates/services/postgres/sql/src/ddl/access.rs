@@ -195,7 +195,8 @@ fn resolve(context: &mut Context, object: &ObjectRef) -> Result<Option<u32>> {
         ObjectRef::Collation(name) => {
             crate::bind::Binder::new(context, Vec::new()).collation_named(&names::parts(name))?
         }
-        ObjectRef::Database(_) => return Ok(None),
+        ObjectRef::SearchConfiguration(name) => super::search::find(context, name)?.oid(),
+        ObjectRef::Database(_) | ObjectRef::LargeObject(_) => return Ok(None),
     };
     let found = catalog.securable(oid).filter(|_| oid >= FIRST_STORAGE || oid == PUBLIC);
     if let Some(schema) = found.and_then(|found| found.schema) {

@@ -10,6 +10,7 @@ use super::{constraints, extensions, find_in, routines, triggers, user_types};
 use crate::bind::column_of;
 use crate::catalog::{Catalog, Relation};
 use crate::context::Context;
+use crate::large_objects::LargeObject;
 use crate::names::{folded, parts};
 use crate::outcome::{Result, refuse};
 
@@ -25,6 +26,9 @@ pub(super) fn run(
             relation.columns[position].comment = comment;
             Ok(())
         }),
+        Commented::LargeObject(oid) => {
+            LargeObject::owned(context, *oid)?.set_comment(context, comment.as_deref())
+        }
         Commented::Routine(kind, routine) => routines::comment(context, *kind, routine, comment),
         Commented::Trigger { name, table } => triggers::comment(context, name, table, comment),
         Commented::Constraint { name, table } => {
@@ -61,6 +65,7 @@ fn of_named(
         }),
         ObjectKind::Type | ObjectKind::Domain => user_types::comment(context, name, comment),
         ObjectKind::Collation => collations::comment(context, name, comment),
+        ObjectKind::SearchConfiguration => super::search::comment(context, name, comment),
         ObjectKind::Extension => extensions::comment(context, name, comment),
         ObjectKind::Database => Ok(()),
         ObjectKind::Changefeed => Err(Error::unsupported("COMMENT ON CHANGEFEED").into()),

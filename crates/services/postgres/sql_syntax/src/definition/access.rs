@@ -37,7 +37,9 @@ pub enum ObjectRef {
     Schema(String),
     Type(Name),
     Collation(Name),
+    SearchConfiguration(Name),
     Database(String),
+    LargeObject(u32),
 }
 
 #[derive(Clone, Debug)]
@@ -117,6 +119,7 @@ pub enum GrantedKind {
     Schema,
     Type,
     Database,
+    LargeObject,
 }
 
 #[derive(Clone, Debug)]

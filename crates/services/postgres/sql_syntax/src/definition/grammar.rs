@@ -11,17 +11,20 @@ mod indexes;
 mod objects;
 mod roles;
 mod routines;
+mod search;
 mod sequences;
 mod tables;
 mod triggers;
 mod user_types;
 
-use super::{CollatedType, CreateSchema, Definition, ObjectKind, RoutineKind, StorageParameter};
+use super::{
+    CollatedType, CreateSchema, Definition, ObjectKind, ObjectRef, RoutineKind, StorageParameter,
+};
 use crate::tree::{Ident, Name};
 use crate::{Error, Parser, Result};
 
 /// The kinds of objects that cannot be created, each as the tag of its DROP.
-const MISSING_KINDS: [&str; 22] = [
+const MISSING_KINDS: [&str; 20] = [
     "DROP ACCESS METHOD",
     "DROP CAST",
     "DROP CONVERSION",
@@ -29,7 +32,6 @@ const MISSING_KINDS: [&str; 22] = [
     "DROP FOREIGN DATA WRAPPER",
     "DROP FOREIGN TABLE",
     "DROP LANGUAGE",
-    "DROP LARGE OBJECT",
     "DROP OPERATOR CLASS",
     "DROP OPERATOR FAMILY",
     "DROP OPERATOR",
@@ -38,7 +40,6 @@ const MISSING_KINDS: [&str; 22] = [
     "DROP SERVER",
     "DROP SUBSCRIPTION",
     "DROP TABLESPACE",
-    "DROP TEXT SEARCH CONFIGURATION",
     "DROP TEXT SEARCH DICTIONARY",
     "DROP TEXT SEARCH PARSER",
     "DROP TEXT SEARCH TEMPLATE",
@@ -146,6 +147,7 @@ fn create(parser: &mut Parser<'_>) -> Result<Definition> {
         "type" => user_types::create(parser),
         "domain" => user_types::create_domain(parser),
         "collation" => user_types::create_collation(parser),
+        "text" => search::create(parser),
         "role" | "user" | "group" => roles::create(parser),
         "policy" => access::create_policy(parser),
         "database" => databases::create(parser),
@@ -159,6 +161,10 @@ fn create(parser: &mut Parser<'_>) -> Result<Definition> {
 
 fn alter(parser: &mut Parser<'_>) -> Result<Definition> {
     parser.expect("alter")?;
+    if parser.take_all(&["large", "object"]) {
+        let object = ObjectRef::LargeObject(parser.oid()?);
+        return access::owner_to(parser, "ALTER LARGE OBJECT", object);
+    }
     if let Some(tag) = missing_kind(parser) {
         return Err(missing(parser, "ALTER", tag));
     }
@@ -170,6 +176,7 @@ fn alter(parser: &mut Parser<'_>) -> Result<Definition> {
         Some(ObjectKind::Type) => user_types::alter(parser),
         Some(ObjectKind::Domain) => user_types::alter_domain(parser),
         Some(ObjectKind::Collation) => user_types::alter_collation(parser),
+        Some(ObjectKind::SearchConfiguration) => search::alter(parser),
         Some(ObjectKind::Database) => databases::alter(parser),
         Some(ObjectKind::Changefeed) => objects::alter_changefeed(parser),
         Some(kind @ ObjectKind::Extension) => Err(parser.unsupported(kind.alter_tag())),
@@ -244,6 +251,9 @@ fn missing(parser: &Parser<'_>, verb: &str, tag: &str) -> Error {
 }
 
 fn object_kind(parser: &mut Parser<'_>) -> Option<ObjectKind> {
+    if parser.take_all(&search::WORDS) {
+        return Some(ObjectKind::SearchConfiguration);
+    }
     let kind = match parser.word() {
         "table" => ObjectKind::Table,
         "view" => ObjectKind::View,

@@ -13,6 +13,7 @@ use super::range;
 use super::text_form::{Forms, to_text};
 use super::transaction_snapshot::TransactionSnapshot;
 use super::zoned_time::ZonedTime;
+use crate::cube;
 use crate::error::{Error, state};
 use crate::geometry::{self, is_geometric};
 use crate::vector;
@@ -57,6 +58,7 @@ pub fn write(value: &Datum, data_type: DataType, forms: &Forms<'_>, out: &mut Ve
         }
         (Datum::Bytes(bytes), oid::TSVECTOR) => crate::search::vector::write_binary(bytes, out),
         (Datum::Bytes(bytes), oid::TSQUERY) => crate::search::query::write_binary(bytes, out),
+        (_, oid::CUBE | oid::EARTH) => cube::write_binary(value, out),
         (_, oid::VECTOR | oid::HALFVEC) => vector::write_binary(value, data_type.oid, out),
         (_, oid::PG_SNAPSHOT | oid::TXID_SNAPSHOT) => {
             TransactionSnapshot::of(value).write_binary(out)
@@ -195,6 +197,9 @@ fn read_value(bytes: &[u8], data_type: DataType, forms: &Forms<'_>) -> Result<Da
         oid::VECTOR | oid::HALFVEC => {
             vector::read_binary(bytes, data_type.oid).ok_or_else(bad)??
         }
+        oid::CUBE | oid::EARTH => {
+            cube::cast(&cube::read_binary(bytes).ok_or_else(bad)?, data_type.oid)?
+        }
         kind if is_geometric(kind) => geometry::read_binary(bytes, data_type).ok_or_else(bad)?,
         oid::JSONPATH | oid::LTREE | oid::LQUERY | oid::LTXTQUERY => {
             let text = text()?.strip_prefix('\u{1}').ok_or_else(bad)?;
@@ -205,15 +210,7 @@ fn read_value(bytes: &[u8], data_type: DataType, forms: &Forms<'_>) -> Result<Da
         oid::MACADDR | oid::MACADDR8 => {
             super::mac_address::of_bytes(bytes, data_type).ok_or_else(bad)?
         }
-        oid::TIMETZ => {
-            let (micros, zone) = bytes.split_at_checked(8).ok_or_else(bad)?;
-            let micros = i64::from_be_bytes(fixed(micros).ok_or_else(bad)?);
-            let offset = -i64::from(i32::from_be_bytes(fixed(zone).ok_or_else(bad)?));
-            if !(0..=MICROS_PER_DAY).contains(&micros) || offset.abs() >= 57_600 {
-                return Err(bad());
-            }
-            Datum::Int(ZonedTime { micros, offset }.packed())
-        }
+        oid::TIMETZ => read_zoned_time(bytes).ok_or_else(bad)?,
         oid::TSVECTOR => crate::search::vector::read_binary(bytes)?,
         other if range::is_any(other) => range::read_binary(bytes, data_type, forms)?,
         oid::TSQUERY => crate::search::query::read_binary(bytes)?,
@@ -238,6 +235,14 @@ fn read_value(bytes: &[u8], data_type: DataType, forms: &Forms<'_>) -> Result<Da
         }
         _ => Datum::Int(i64::from(u32::from_be_bytes(fixed(bytes).ok_or_else(bad)?))),
     })
+}
+
+fn read_zoned_time(bytes: &[u8]) -> Option<Datum> {
+    let (micros, zone) = bytes.split_at_checked(8)?;
+    let micros = i64::from_be_bytes(fixed(micros)?);
+    let offset = -i64::from(i32::from_be_bytes(fixed(zone)?));
+    let is_valid = (0..=MICROS_PER_DAY).contains(&micros) && offset.abs() < 57_600;
+    is_valid.then(|| Datum::Int(ZonedTime { micros, offset }.packed()))
 }
 
 fn fixed<const LENGTH: usize>(bytes: &[u8]) -> Option<[u8; LENGTH]> {

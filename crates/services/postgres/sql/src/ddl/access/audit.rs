@@ -140,6 +140,7 @@ fn of_grant(grant: &Grant) -> String {
         GrantedKind::Schema => "SCHEMA",
         GrantedKind::Type => "TYPE",
         GrantedKind::Database => "DATABASE",
+        GrantedKind::LargeObject => "LARGE OBJECT",
     };
     let option = if grant.grant_option { " (GRANT OPTION)" } else { "" };
     format!("{verb} {privileges} ON {kind} {objects} {to} {}{option}", roles(&grant.grantees))
@@ -220,9 +221,11 @@ fn setting(name: &str) -> String {
 
 fn object(named: &ObjectRef) -> String {
     match named {
-        ObjectRef::Relation(name) | ObjectRef::Type(name) | ObjectRef::Collation(name) => {
-            dotted(name)
-        }
+        ObjectRef::Relation(name)
+        | ObjectRef::Type(name)
+        | ObjectRef::Collation(name)
+        | ObjectRef::SearchConfiguration(name) => dotted(name),
+        ObjectRef::LargeObject(oid) => oid.to_string(),
         ObjectRef::Routine(_, signature) => dotted(&signature.name),
         ObjectRef::Schema(name) | ObjectRef::Database(name) => quoted(name),
     }
