@@ -339,7 +339,7 @@ mod tests {
         let FrontendMessage::CopyData(first) = first.message else { panic!("it is data") };
         assert_eq!(reader.more_copy_data(first), "1\n2\n3\n");
         assert_eq!(reader.next_kind(), Some(b'c'));
-        for expected in ["CopyDone", "Query(\"select 1\")"] {
+        for expected in ["CopyDone", "Whole(Query { text: \"select 1\" })"] {
             let next = reader.next(&mut stream, 99).await.expect("it is right").expect("one came");
             assert_eq!(format!("{:?}", next.message), expected);
         }
