@@ -38,7 +38,7 @@ pub struct Envelope {
     /// All requests of the session below this number have been answered, so the state machine can
     /// forget them.
     pub answered_below: u64,
-    /// Wall time at the proposing member, in milliseconds. For information only.
+    /// Wall time at the proposing member, in milliseconds. No order depends on it.
     pub advisory_time_ms: u64,
     /// The user or member that the command is executed for. `None` while authentication is off.
     pub caller: Option<Caller>,

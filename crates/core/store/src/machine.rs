@@ -144,6 +144,8 @@ pub struct Batch {
     pub changes: Changes,
     /// The entry that is being applied.
     pub position: LogPosition,
+    /// The wall time at which its member has proposed it, in milliseconds since 1970.
+    pub proposed_ms: u64,
     /// The feature level whose rules apply. The effect of a logged entry must never change, so a
     /// corrected rule applies only from a new level on. The consistent core's machine raises the
     /// level for the cluster.

@@ -268,6 +268,7 @@ impl StateMachine {
             hash: self.hash,
             changes: std::mem::take(&mut self.changes).restarted(self.applied.index),
             position: self.applied,
+            proposed_ms: 0,
             feature_level: self.feature_level,
             bytes: 0,
         }
@@ -349,6 +350,7 @@ impl StateMachine {
         let envelope = Envelope::decode(bytes).map_err(undecodable)?;
         let of_frame = FrameCommand::decode(&envelope.command).map_err(undecodable)?;
         let (session, sequence) = (envelope.session, envelope.sequence);
+        batch.proposed_ms = envelope.advisory_time_ms;
         let admission = match of_frame {
             Some(FrameCommand::OpenSession) => self.receiver.open(session, index),
             // Commands of the leader are never sent again, so they need no check for repetitions.

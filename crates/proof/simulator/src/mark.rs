@@ -149,6 +149,8 @@ marks! {
     SessionLost,
     /// `alter database … split` was acknowledged.
     DatabaseSplit,
+    /// `as of system time` has returned rows that had changed since.
+    PastRead,
     /// A request went to the leader of its rows.
     RequestRedirected,
     /// `create changefeed` was acknowledged.

@@ -64,12 +64,14 @@ impl Feature {
     pub const SPLIT_DATABASE: Feature = Feature::new(200, "SplitDatabase", 50).late();
     /// Writers stamp rows with the ids of their transactions, and readers follow the lower bound.
     pub const TRANSACTION_IDS: Feature = Feature::new(201, "TransactionIds", 40).late();
+    /// Clients read the split database as of some seconds ago.
+    pub const PAST_READS: Feature = Feature::new(203, "PastReads", 50).late();
 }
 
 /// How long members keep replaced versions. A migration that was stalled can still commit.
 const RETENTION: Duration = Duration::from_secs(30);
 
-const ROLES: [(Feature, Role, usize); 18] = [
+const ROLES: [(Feature, Role, usize); 19] = [
     (Feature::SQL, Role::Writer, 5),
     (Feature::SQL, Role::Migrator, 1),
     (Feature::CONCURRENT_MIGRATIONS, Role::Migrator, 1),
@@ -86,6 +88,7 @@ const ROLES: [(Feature, Role, usize); 18] = [
     (Feature::HOMES, Role::TenantVisitor, 4),
     (Feature::SPLIT_DATABASE, Role::TenantMover, 1),
     (Feature::SPLIT_DATABASE, Role::TallyClient, 6),
+    (Feature::PAST_READS, Role::PastReader, 2),
     (Feature::TRANSACTION_IDS, Role::EventWriter, 4),
     (Feature::TRANSACTION_IDS, Role::EventFollower, 2),
 ];
@@ -107,6 +110,7 @@ impl Workload for Sql {
             Feature::HOMES,
             Feature::ROUTES,
             Feature::SPLIT_DATABASE,
+            Feature::PAST_READS,
             Feature::TRANSACTION_IDS,
         ]
     }
@@ -130,6 +134,9 @@ impl Workload for Sql {
     }
 
     fn reconcile(&self, drawn: &mut BTreeSet<Feature>) {
+        if !drawn.contains(&Feature::SPLIT_DATABASE) {
+            drawn.remove(&Feature::PAST_READS);
+        }
         // A restored cluster may lack what was acknowledged.
         if !runs(drawn) || drawn.contains(&Feature::RESTORES) {
             drawn.retain(|feature| !self.features().contains(feature));

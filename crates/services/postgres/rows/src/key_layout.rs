@@ -37,6 +37,8 @@ pub(crate) const HOLDS: u8 = 15;
 pub(crate) const PIECES: u8 = 16;
 /// As [`NOW`], for deletions that were set aside (`garbage::aside`).
 pub(crate) const ASIDE: u8 = 17;
+/// Wall time → the group's clock and its greatest stamp before then.
+pub(crate) const TIME_MARKS: u8 = 18;
 
 /// The spaces that hold versions of rows, ascending.
 const VERSION_SPACES: [u8; 4] = [NOW, PAST, PIECES, ASIDE];

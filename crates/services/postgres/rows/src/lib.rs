@@ -51,6 +51,7 @@ mod span;
 mod staged_key;
 mod stages;
 mod stamps;
+mod time_marks;
 mod two_phase;
 mod version;
 pub mod wanted;
@@ -62,6 +63,7 @@ pub use commit::{
 pub use commit_feed::{Feed, FeedPosition, Lookahead};
 pub use deleted_runs::DeletedRuns;
 pub use fence::{ChangeList, FENCED, Fence, RepairCommand, RepairStep, Rollback};
+pub use garbage::holds::RETENTION_HOLDER;
 pub use lock_mark::{LockMark, is_lock_mark};
 pub use packed_rows::PackedRows;
 pub use piece::{PIECE_KEY_BYTES, PieceName, is_piece, piece_key, row_of_piece};
@@ -80,3 +82,4 @@ pub use stages::{
     StageStatus,
 };
 pub use stamps::{stamp_block, stamp_step};
+pub use time_marks::{Past, TimeMark};

@@ -74,6 +74,10 @@ pub const STAMPS_LEVEL: u32 = 8;
 pub const INGESTION_LEVEL: u32 = 8;
 /// The feature level from which deletions are set aside.
 pub const ASIDE_LEVEL: u32 = 8;
+/// The feature level from which groups mark the wall time of their commits.
+pub const TIME_MARKS_LEVEL: u32 = 8;
+/// Milliseconds that one such mark covers.
+pub const TIME_MARK_MS: u64 = 10;
 /// The feature level from which open transactions have rows that give them their ids.
 pub const TRANSACTION_IDS_LEVEL: u32 = 8;
 /// Timestamps from one stamp to the next. A group can log so many entries under one stamp.

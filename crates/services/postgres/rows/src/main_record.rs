@@ -37,6 +37,8 @@ pub(crate) struct MainRecord {
     pub(crate) stamps: Stamps,
     /// Only deletions at or before this may have been set aside. Stored only if it is not zero.
     pub(crate) aside_until: Timestamp,
+    /// The wall time of the last mark, in milliseconds. Stored only if there is one.
+    pub(crate) marked_ms: u64,
 }
 
 impl MainRecord {
@@ -66,6 +68,7 @@ impl MainRecord {
                 Stamps { known: Timestamp(get_u64(input)?), reserved: Timestamp(get_u64(input)?) }
             },
             aside_until: Timestamp(if input.is_empty() { 0 } else { get_u64(input)? }),
+            marked_ms: if input.is_empty() { 0 } else { get_u64(input)? },
         };
         if record.is_empty() { Ok(main) } else { Err(DecodeError("a main record is too long")) }
     }
@@ -82,7 +85,7 @@ impl MainRecord {
         put_count(&mut out, self.groups.len());
         self.groups.iter().for_each(|group| out.put_u32(group.0));
         put_timestamps(&mut out, &self.forgotten);
-        let has_aside = self.aside_until > Timestamp(0);
+        let has_aside = self.aside_until > Timestamp(0) || self.marked_ms > 0;
         let has_stamps = self.stamps != Stamps::default() || has_aside;
         if !self.stages.is_empty() || !self.repair.is_empty() || has_stamps {
             put_list(&mut out, &self.stages, |out, transaction| out.put_u128(*transaction));
@@ -96,6 +99,9 @@ impl MainRecord {
         }
         if has_aside {
             out.put_u64(self.aside_until.0);
+        }
+        if self.marked_ms > 0 {
+            out.put_u64(self.marked_ms);
         }
         out.freeze()
     }

@@ -290,6 +290,7 @@ impl RowMachine {
         self.main.clock = until.max(self.shards.last_departure());
         self.main.shared = self.main.shared.min(until);
         self.main.aside_until = self.main.aside_until.min(until);
+        self.forget_time_marks(batch)?;
         // The first group may have been saved before the counter came so far.
         self.main.stamps.known = Timestamp(0);
         let common = self.main.decided.values_mut().chain(self.main.forgotten.values_mut());

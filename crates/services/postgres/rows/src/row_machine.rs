@@ -25,6 +25,7 @@ use crate::shards::shard_table::ShardTable;
 use crate::snapshot::{Parts as SnapshotRecords, Sink};
 use crate::span::Span;
 use crate::stages::{Blocks, Stages, is_among_layers};
+use crate::time_marks::TimeMark;
 use crate::two_phase::held_transactions::HeldTransactions;
 use crate::version::Version;
 use bytes::{BufMut, Bytes, BytesMut};
@@ -490,7 +491,9 @@ impl Machine for RowMachine {
         if !self.main.repair.admits(&command) {
             return Err(FENCED.into());
         }
+        let before = TimeMark::of(&self.main);
         let outcome = self.execute(batch, command)?;
+        self.mark_time(batch, before);
         self.main.held = self.held.len() as u32;
         Ok(Parcel::new(outcome))
     }

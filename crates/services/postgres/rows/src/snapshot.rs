@@ -5,12 +5,13 @@ use crate::garbage::collection::read_changes;
 use crate::garbage::holds::Hold;
 use crate::key_layout::{
     ASIDE, CHANGES, COUNTS, DECISIONS, HELD, HELD_ROWS, HOLDS, NOW, PARTS, PAST, PIECES,
-    RESERVATIONS, SHARDS, STAGED, STAGES, is_first_list,
+    RESERVATIONS, SHARDS, STAGED, STAGES, TIME_MARKS, is_first_list,
 };
 use crate::reservations;
 use crate::row_counts::RowCount;
 use crate::shards::shard_table;
 use crate::stages::Head;
+use crate::time_marks::TimeMark;
 use crate::two_phase::held_transactions::{Held, decode_row};
 use crate::two_phase::participant::Decision;
 use crate::version::Version;
@@ -39,6 +40,7 @@ const RECORDS: SnapshotRecords = SnapshotRecords {
         Space { space: HOLDS, tag: 59 },
         Space { space: PIECES, tag: 60 },
         Space { space: ASIDE, tag: 61 },
+        Space { space: TIME_MARKS, tag: 62 },
     ],
     before_sessions: 0,
     check,
@@ -84,7 +86,7 @@ fn check(space: u8, key: &Bytes, record: &Bytes) -> Result<(), DecodeError> {
         PAST => name >= 10,
         CHANGES => name == 12,
         COUNTS => name == 4,
-        HOLDS => name == 8,
+        HOLDS | TIME_MARKS => name == 8,
         PARTS | HELD => name == 20,
         DECISIONS | RESERVATIONS | STAGES => name == 16,
         STAGED => name > 16,
@@ -105,6 +107,7 @@ fn check(space: u8, key: &Bytes, record: &Bytes) -> Result<(), DecodeError> {
         HELD | STAGED => get_writes(&mut record).map(drop),
         HELD_ROWS => decode_row(record).map(drop),
         HOLDS => Hold::decode(record).map(drop),
+        TIME_MARKS => TimeMark::decode(record).map(drop),
         DECISIONS => Decision::decode(record).map(drop),
         SHARDS => shard_table::decode(record).map(drop),
         RESERVATIONS => reservations::decode(record).map(drop),

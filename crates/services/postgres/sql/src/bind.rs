@@ -3,6 +3,7 @@
 //! Not here: the choice of indexes and the order of joins (`planner`).
 
 mod aggregation;
+mod as_of;
 pub(crate) mod builtins;
 mod collations;
 mod data_types;
@@ -152,6 +153,8 @@ pub(crate) struct Binder<'a> {
     wanted_fields: Option<Fields>,
     /// See [`Plan::keyed_tables`].
     keyed_tables: Vec<u32>,
+    /// Where the one `AS OF SYSTEM TIME` stands that the session obeys.
+    as_of: Option<sql_syntax::tree::Span>,
 }
 
 /// Plans a statement that [`Command::is_planned`].
@@ -161,8 +164,11 @@ pub(crate) fn plan(
     parameters: &[DataType],
 ) -> Result<Plan> {
     let parameters = parameters.to_vec();
-    let (plan, resolved) =
-        context.resolving(|context| plan_by(Binder::new(context, parameters), command));
+    let as_of = command.as_of().map(|time| time.span);
+    let bind = |context: &mut Context| {
+        plan_by(Binder { as_of, ..Binder::new(context, parameters) }, command)
+    };
+    let (plan, resolved) = context.resolving(bind);
     Ok(Plan { resolved, ..plan? })
 }
 
@@ -218,9 +224,11 @@ fn plan_by(binder: Binder<'_>, command: &Command) -> Result<Plan> {
 pub(crate) fn query_with_keys(context: &mut Context, query: &ast::Query) -> Result<query::Bound> {
     let (parameters, variables) =
         (context.statement.run.parameter_types(), context.statement.run.variables.clone());
+    let command = context.statement.run.command.as_ref();
+    let as_of = command.and_then(|statement| statement.command.as_of()).map(|time| time.span);
     let binder = match variables {
         Some(variables) => Binder::of_program(context, variables),
-        None => Binder::new(context, parameters),
+        None => Binder { as_of, ..Binder::new(context, parameters) },
     };
     Ok(binder.with_system_columns(|it| it.settled_query(query))?.1)
 }
@@ -319,6 +327,7 @@ impl<'a> Binder<'a> {
             calls_programs: false,
             wanted_fields: None,
             keyed_tables: Vec::new(),
+            as_of: None,
         }
     }
 
@@ -371,6 +380,7 @@ impl<'a> Binder<'a> {
                 Err(denied(relation.securable()).into())
             }
             Some(relation) => {
+                self.context.check_past(&[relation.oid])?;
                 // No statement writes to one, and a refresh lets its readers pass.
                 if relation.kind != RelationKind::MaterializedView {
                     self.context.note_resolved(relation.oid);

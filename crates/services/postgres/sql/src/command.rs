@@ -56,3 +56,18 @@ pub struct CopyStep {
     /// Why the feed's topic cannot be created, or takes no more records. The step only notes that.
     pub topic_problem: Option<String>,
 }
+
+impl Command {
+    /// The `AS OF SYSTEM TIME` of a query, or of the one that COPY sends.
+    pub(crate) fn as_of(&self) -> Option<&sql_syntax::tree::Expr> {
+        use sql_syntax::session::{CopySource, SessionStatement};
+        match self {
+            Command::Query(query) => query.as_of(),
+            Command::Session(SessionStatement::Copy(copy)) => match &copy.source {
+                CopySource::Query(query) => query.as_of(),
+                CopySource::Table { .. } => None,
+            },
+            _ => None,
+        }
+    }
+}

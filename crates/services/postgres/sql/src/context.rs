@@ -18,6 +18,7 @@ mod login;
 mod narrow;
 mod numbers;
 mod other_changes;
+mod past;
 mod query_snapshot;
 mod roles;
 mod run;
@@ -366,6 +367,7 @@ impl Context {
     }
 
     fn read_from(&mut self, rows: Arc<dyn RowSnapshot>) {
+        let rows = self.with_past(rows);
         let (thread, interrupter) = (self.waits.shared_thread.clone(), self.work.interrupter());
         let snapshot = Arc::new(SettlingSnapshot { rows, thread, interrupter });
         let snapshot = self.temporary_rows.seen_with(snapshot);
@@ -401,7 +403,7 @@ impl Context {
     }
 
     pub(crate) fn refuse_if_read_only(&self, command: &str) -> Result<()> {
-        if self.transaction.read_only {
+        if self.transaction.read_only || self.transaction.past.is_some() {
             let message = format!("cannot execute {command} in a read-only transaction");
             return refuse(state::READ_ONLY_TRANSACTION, message);
         }

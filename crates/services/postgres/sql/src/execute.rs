@@ -157,6 +157,7 @@ pub(crate) fn start_as(plan: &Plan, kind: &PlanKind, context: &mut Context) -> R
         PlanKind::Merge(merge) => Some(merge.table.oid),
         PlanKind::Query { .. } | PlanKind::Insert(_) | PlanKind::Call(_) => None,
     };
+    context.check_past(&plan.resolved)?;
     crate::ddl::lock_referring(context, &plan.resolved, changed)?;
     context.statement.run.resolved = Some(plan.resolved.clone());
     context.statement.run.collects_first = plan.calls_programs;

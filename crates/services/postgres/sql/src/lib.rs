@@ -105,8 +105,8 @@ pub use statistics::{
 };
 pub use step::{
     Answer, ColumnDescription, CommitKind, DataRow, Format, MovingRows, Need, Notice, Outcome,
-    Request, ShardMove, StatementThread, Step, TransactionStatus, Wait, WaitTerms,
+    PastRows, Request, ShardMove, StatementThread, Step, TransactionStatus, Wait, WaitTerms,
 };
 pub use stored_tables::related_tables::{
-    Family, database_named, database_numbers, database_rows, families,
+    Family, database_named, database_numbers, database_rows, families, history_retention,
 };

@@ -15,6 +15,7 @@ mod formats;
 mod guesses;
 pub(crate) mod named_statements;
 mod own_thread;
+mod past;
 pub(crate) mod plan_cache;
 pub(crate) mod portal;
 pub(crate) mod prepared;
@@ -129,6 +130,8 @@ pub struct Session {
     index_build: Option<Box<commands::IndexBuild>>,
     /// The host's answer to [`Need::ImportedSnapshot`].
     imported: Option<Box<ImportedSnapshot>>,
+    /// The same for [`Need::Past`].
+    past_rows: Option<Box<Result<Option<crate::PastRows>, Error>>>,
     /// The host has a deadline for the statement that runs.
     has_deadline: bool,
     /// The custom settings that existed when the last transaction began.
@@ -173,6 +176,7 @@ impl Session {
             is_one_of_several: false,
             index_build: None,
             imported: None,
+            past_rows: None,
             has_deadline: false,
             placeholders_before: LazySet::default(),
             offered_snapshot: None,
@@ -457,6 +461,7 @@ impl Session {
                 self.context.transaction.is_staged = staged.is_ok();
                 self.outcome = staged.err();
             }
+            (None, Answer::Past(rows)) => self.past_rows = Some(rows),
             (None, Answer::ImportedSnapshot(snapshot)) => self.imported = Some(snapshot),
             (None, answer) => self.context.provide(answer),
         }
@@ -651,7 +656,7 @@ impl Session {
         self.context.sequences.end_statement();
         self.context.locks.end_session_locks();
         self.context.end_attempts(true);
-        (self.index_build, self.imported) = (None, None);
+        (self.index_build, self.imported, self.past_rows) = (None, None, None);
         self.hand_out_notices();
         match &mut self.block {
             Some(block) if block.explicit => self.fail_block(),

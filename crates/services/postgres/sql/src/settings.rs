@@ -35,6 +35,7 @@ pub(crate) const SIMILARITY: &str = "pg_trgm.similarity_threshold";
 pub(crate) const WORD_SIMILARITY: &str = "pg_trgm.word_similarity_threshold";
 pub(crate) const STRICT_WORD_SIMILARITY: &str = "pg_trgm.strict_word_similarity_threshold";
 
+pub(crate) const HISTORY_RETENTION: &str = "quorate.history_retention";
 const PLAN_CHOICE: &str = "quorate.plan";
 const REPEATABLE_READ: &str = "quorate.repeatable_read";
 
@@ -551,7 +552,7 @@ fn date_style(value: &str, before: &str) -> Option<String> {
 }
 
 /// `250`, `250ms`, `5s`, `1min`, `2h` or `1d` in milliseconds.
-fn read_duration(text: &str) -> Option<u64> {
+pub(crate) fn read_duration(text: &str) -> Option<u64> {
     let text = text.trim();
     let end = text.find(|letter: char| !letter.is_ascii_digit()).unwrap_or(text.len());
     let unit = match text[end..].trim() {

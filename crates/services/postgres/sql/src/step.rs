@@ -5,7 +5,7 @@ mod needs;
 use bytes::Bytes;
 use sql_rows::{Span, Timestamp};
 
-pub use self::needs::{Answer, Need, StatementThread, Wait, WaitTerms};
+pub use self::needs::{Answer, Need, PastRows, StatementThread, Wait, WaitTerms};
 use crate::Error;
 
 /// What a session commits.

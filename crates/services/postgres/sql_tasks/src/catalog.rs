@@ -7,4 +7,5 @@ pub const DATABASES: DatabaseCatalog = DatabaseCatalog {
     numbers: sql::database_numbers,
     rows: sql::database_rows,
     tenant_keys: sql::tenant_keys,
+    retention: sql::history_retention,
 };

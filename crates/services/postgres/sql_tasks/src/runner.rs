@@ -13,6 +13,7 @@ mod guesses;
 mod guests;
 mod large_commits;
 mod needs;
+mod past;
 mod placement;
 mod sequences;
 mod transaction_ids;

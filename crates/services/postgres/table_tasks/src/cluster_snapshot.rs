@@ -17,6 +17,7 @@
 //! whose timestamp is a stamp, and *narrow* ones of one group (`narrow`).
 
 mod narrow;
+mod past;
 mod prefetch;
 
 pub use narrow::Touched;

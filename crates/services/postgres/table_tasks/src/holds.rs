@@ -5,13 +5,15 @@
 //!
 //! A short disk rejects holds, and keeps versions for seconds only. So the snapshot of a running
 //! DELETE is renewed often, and held alone if the usual hold is rejected.
+//!
+//! A database can ask for a longer history. Each leader then keeps a hold that trails the present.
 
 use crate::limits::{CLUSTER_TIMEOUT, HOLD_RENEWALS, LONGEST_HOLD, RENEWALS_UNHELD};
-use crate::{Tables, lock};
+use crate::{Groups, Tables, lock};
 use clocks::{GroupId, Monotonic};
 use replica::RequestError;
-use sql_rows::limits::{RETENTION, SHORT_RETENTION, STAGES_LEVEL};
-use sql_rows::{Command, Timestamp};
+use sql_rows::limits::{RETENTION, SHORT_RETENTION, STAGES_LEVEL, TIME_MARKS_LEVEL};
+use sql_rows::{Command, Past, RETENTION_HOLDER, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -132,6 +134,11 @@ pub(crate) async fn run((host, tables): (SharedHost, Arc<Tables>)) {
     loop {
         host.pause(step).await;
         waited += step;
+        if waited >= interval
+            && let Err(why) = tables.hold_history(&host).await
+        {
+            tracing::debug!("the history of databases is not held: {why}");
+        }
         if waited >= interval || tables.holds.urgent(host.now()).is_some() {
             waited = Duration::ZERO;
             tables.renew_holds(&*host).await;
@@ -232,6 +239,40 @@ impl Tables {
             all(groups.into_iter().map(send)).await;
             sent = wanted;
         }
+    }
+
+    /// Keeps the history that databases have asked for, in the groups that this member leads.
+    async fn hold_history(self: &Arc<Tables>, host: &SharedHost) -> Result<(), String> {
+        let (Some(catalog), Some(first)) = (self.databases.catalog, self.first()) else {
+            return Ok(());
+        };
+        let groups = self.routes().map_or(vec![first], |routes| routes.groups().to_vec());
+        let led = Vec::from_iter(groups.into_iter().filter(|group| host.leads(*group).is_some()));
+        if led.is_empty() || !self.has_level(&**host, TIME_MARKS_LEVEL) {
+            return Ok(());
+        }
+        let own = self.first_group(&**host);
+        let wanted = match own.as_ref().map(|first| first.stale_snapshot(self)) {
+            Some(rows) => rows.and_then(catalog.retention).unwrap_or_default(),
+            None => {
+                let rows = self.read_for(host, None, Groups::Home, &Arc::default()).await?;
+                self.read_settled(&**host, &rows, catalog.retention).await?
+            }
+        };
+        drop(own);
+        let since_ms = host.wall_ms().unsigned_abs().saturating_sub(wanted.as_millis() as u64);
+        for group in led.into_iter().filter(|_| wanted > self.holds.retention()) {
+            let Some(own) = self.local_group(&**host, group) else { continue };
+            let at = match own.reader().past(since_ms).map_err(|failure| failure.to_string())? {
+                Past::Present(mark) | Past::Earlier(mark) => mark.clock,
+                Past::BeforeMarks | Past::Collected => own.reader().horizon(),
+            };
+            drop(own);
+            let hold = Command::Hold { member: RETENTION_HOLDER, at: Some(at), frees_space: false };
+            let written = host.write_within::<Command>(None, group, hold.into(), CLUSTER_TIMEOUT);
+            written.await.map_err(|error| error.to_string())?;
+        }
+        Ok(())
     }
 
     async fn send_hold(&self, host: &dyn Host, group: GroupId, at: Option<Timestamp>) {

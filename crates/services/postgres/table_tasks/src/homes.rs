@@ -40,6 +40,8 @@ pub struct DatabaseCatalog {
     pub numbers: fn(Arc<dyn RowSnapshot>) -> Option<Vec<u32>>,
     pub rows: fn(Arc<dyn RowSnapshot>, u32) -> Option<DatabaseRows>,
     pub tenant_keys: fn(Arc<dyn RowSnapshot>, u32) -> Option<Vec<sql_transactions::TenantKey>>,
+    /// The longest history that a database has asked for; zero if none has.
+    pub retention: fn(Arc<dyn RowSnapshot>) -> Option<std::time::Duration>,
 }
 
 /// Whose commits a snapshot has to contain.

@@ -13,7 +13,7 @@ use super::migrations::{Migration, create_tables, move_rows};
 use super::periods::{audit_periods, close, post, post_slowly};
 use super::probes::probe;
 use super::sequences::{self, use_sequence};
-use super::tallies::{SPLIT, create_split, move_tenants, tally};
+use super::tallies::{SPLIT, create_split, move_tenants, read_past, tally};
 use super::writes::write;
 use crate::client::{Action, Call, Client, Request, Response, Sent, Span};
 use crate::cluster::judges::Judges;
@@ -64,6 +64,7 @@ pub(super) enum Role {
     TenantVisitor,
     TenantMover,
     TallyClient,
+    PastReader,
     EventWriter,
     EventFollower,
 }
@@ -93,6 +94,7 @@ pub(super) enum Work {
     CreateSplit,
     MoveTenants,
     Tally,
+    ReadPast,
     WriteEvent,
     FollowEvents,
     JudgeEvents,
@@ -143,6 +145,7 @@ impl Client for SqlClient {
             Role::TenantVisitor => Work::Visit { has_feeds: false },
             Role::TenantMover => Work::MoveTenants,
             Role::TallyClient => Work::Tally,
+            Role::PastReader => Work::ReadPast,
             Role::EventWriter => Work::WriteEvent,
             Role::EventFollower => Work::FollowEvents,
         };
@@ -168,6 +171,7 @@ impl Client for SqlClient {
             Role::TallyClient => 30 * MILLISECOND,
             Role::FeedManager => 900 * MILLISECOND,
             Role::Writer | Role::Prober | Role::Poster | Role::SlowPoster => 150 * MILLISECOND,
+            Role::PastReader => 100 * MILLISECOND,
             Role::Closer | Role::EventWriter | Role::EventFollower => 300 * MILLISECOND,
             Role::Auditor => 700 * MILLISECOND,
             Role::TenantMover => 2_000 * MILLISECOND,
@@ -200,6 +204,7 @@ impl Call for SqlCall {
                 | Work::Visit { .. }
                 | Work::MoveTenants
                 | Work::Tally
+                | Work::ReadPast
                 | Work::WriteEvent
                 | Work::FollowEvents
         );
@@ -251,10 +256,12 @@ impl Visitor {
                 (Work::CreateTenant, MAIN)
             }
             Work::Visit { .. } | Work::AuditTenant => (work, TENANT),
-            Work::MoveTenants | Work::Tally if !self.ledger.lock().tallies.exists => {
+            Work::MoveTenants | Work::Tally | Work::ReadPast
+                if !self.ledger.lock().tallies.exists =>
+            {
                 (Work::CreateSplit, MAIN)
             }
-            Work::MoveTenants | Work::Tally => (work, SPLIT),
+            Work::MoveTenants | Work::Tally | Work::ReadPast => (work, SPLIT),
             _ => (work, MAIN),
         };
         let mut connection = match self.member.connection_to(self.client, database).await {
@@ -269,8 +276,14 @@ impl Visitor {
 
     async fn work(&mut self, connection: &mut Connection, work: Work) -> Result<(), Stop> {
         let Visitor { member, ledger, rng, .. } = self;
-        if !matches!(work, Work::Visit { .. } | Work::AuditTenant | Work::MoveTenants | Work::Tally)
-        {
+        if !matches!(
+            work,
+            Work::Visit { .. }
+                | Work::AuditTenant
+                | Work::MoveTenants
+                | Work::Tally
+                | Work::ReadPast
+        ) {
             create_tables(connection, ledger).await?;
         }
         if matches!(work, Work::WriteItems | Work::ManageFeeds { .. } | Work::JudgeFeeds) {
@@ -304,6 +317,7 @@ impl Visitor {
             Work::CreateSplit => create_split(connection, ledger).await,
             Work::MoveTenants => move_tenants(connection, ledger, rng).await,
             Work::Tally => tally(connection, ledger, rng).await,
+            Work::ReadPast => read_past(connection, ledger, rng).await,
             Work::WriteEvent => write_event(connection, ledger, rng).await,
             Work::FollowEvents => follow_events(connection, ledger).await,
             Work::JudgeEvents => judge_events(connection, ledger).await,

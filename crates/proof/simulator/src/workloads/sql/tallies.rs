@@ -10,17 +10,21 @@ use super::ledger::{SharedLedger, Stop};
 use crate::cluster::witness::Violation;
 use crate::mark::Mark;
 use determinism::{MILLISECOND, Rng};
+use sql::state;
 use std::collections::BTreeMap;
 
 pub(super) const SPLIT: &str = "split";
 const FRESH: &str = "a statement sees what was acknowledged or seen";
 const ORDERED: &str = "a snapshot has the commits before those that it shows";
+const RISING: &str = "a later time has the commits of an earlier one";
 const KEPT: &str = "a session keeps its state";
 
 const TENANTS: usize = 3;
 const ROWS: usize = 2 * TENANTS;
 /// Mean nanoseconds between two statements of a block.
 const PAUSE: u64 = 25 * MILLISECOND;
+/// Mean milliseconds that a read of the past goes back.
+const AGE_MS: u64 = 1_500;
 
 const TABLE: &str = "create table tallies (
     tenant int, id int, n bigint default 0, follows text default '', primary key (tenant, id))";
@@ -39,6 +43,8 @@ pub(super) struct Tallies {
     pub(super) exists: bool,
     is_ready: bool,
     known: Counts,
+    /// What reads of the past have returned, by their time in milliseconds.
+    past: BTreeMap<u64, Counts>,
 }
 
 /// In a session of the main database.
@@ -102,6 +108,41 @@ pub(super) async fn tally(
         16 | 17 => client.read_alone("").await,
         _ => client.read_snapshot(rng).await,
     }
+}
+
+/// Reads all rows as of an earlier time, which must be a cut of all tenants.
+pub(super) async fn read_past(
+    connection: &mut Connection,
+    ledger: &SharedLedger,
+    rng: &mut Rng,
+) -> Result<(), Stop> {
+    let wall_ms = connection.host.wall_ms().unsigned_abs().saturating_sub(rng.exponential(AGE_MS));
+    let least = {
+        let Tallies { is_ready: true, past, .. } = &ledger.lock().tallies else { return Ok(()) };
+        past.range(..=wall_ms).next_back().map_or([0; ROWS], |(_, counts)| *counts)
+    };
+    let time = format!("timestamptz 'epoch' + interval '{wall_ms} ms'");
+    let select = format!("select {COLUMNS} from tallies as of system time {time}");
+    let mut client = TallyClient { connection, ledger, local_mark: None };
+    // The time may lie before the database, or after the clock of the session's member.
+    let of_time = [state::INVALID_DATABASE, state::INVALID_PARAMETER_VALUE];
+    let view = match client.query(&select).await {
+        Err(Stop::Failed(error)) if of_time.contains(&error.code) => return Ok(()),
+        view => view?,
+    };
+    let counts = std::array::from_fn(|id| view.get(&id).map_or(0, |row| row.0));
+    if counts.iter().zip(least).any(|(count, least)| *count < least) {
+        let detail = format!("{counts:?} was read as of {wall_ms} ms, after {least:?}");
+        return Err(Violation { invariant: RISING, detail }.into());
+    }
+    if !view.is_empty() {
+        client.check(&view, least, ROWS)?;
+        if counts != client.known() {
+            ledger.reach(Mark::PastRead);
+        }
+    }
+    ledger.lock().tallies.past.insert(wall_ms, counts);
+    Ok(())
 }
 
 struct TallyClient<'a> {

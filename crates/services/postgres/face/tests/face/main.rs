@@ -10,6 +10,7 @@ mod messages;
 mod neighbours;
 mod notifications;
 mod outbox;
+mod past;
 mod retries;
 mod roles;
 mod sessions;

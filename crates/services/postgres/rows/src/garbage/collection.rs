@@ -13,6 +13,7 @@ use crate::limits::{ABANDONED_STORAGES, LONG_RECORD_BYTES, MARKED_DELETIONS_LEVE
 use crate::row_counts::storage_of;
 use crate::shards::shard_table::{Place, ShardTable};
 use crate::span::Span;
+use crate::time_marks::TimeMark;
 use crate::two_phase::participant::Decision;
 use crate::version::Version;
 use bytes::{BufMut, Bytes, BytesMut};
@@ -106,6 +107,8 @@ pub(crate) struct Collection {
     storages: BTreeMap<[u8; STORAGE_BYTES], Bytes>,
     /// The old copies of all rows that had left by then are removed.
     left_until: Timestamp,
+    /// All marks of wall time before this key are removed.
+    first_mark: Bytes,
 }
 
 /// Removes everything up to one horizon.
@@ -126,6 +129,7 @@ impl Collection {
             next_list: (Timestamp(0), 0),
             storages: BTreeMap::new(),
             left_until: Timestamp(0),
+            first_mark: Bytes::new(),
         }
     }
 
@@ -180,7 +184,8 @@ impl Collection {
         let is_done = self.remove_old_copies(&mut step, shards, &mut next, &mut next_piece)?
             && self.remove_lists(&mut step)?
             && step.remove_parts(&mut next)?
-            && step.remove_decisions(&mut next)?;
+            && step.remove_decisions(&mut next)?
+            && self.remove_time_marks(&mut step)?;
         self.round = (!is_done).then_some(Round { horizon, next, next_piece });
         Ok(step.removed)
     }
@@ -244,6 +249,28 @@ impl Collection {
             step.removed.delete(key);
         }
         self.next_list = self.next_list.max((Timestamp(step.horizon.0 + 1), 0));
+        Ok(true)
+    }
+
+    /// Removes the marks before the horizon but the last one, which shows that older times are gone.
+    fn remove_time_marks(&mut self, step: &mut Step<'_>) -> Result<bool, StoreFailure> {
+        let (first, end) = step.layout.space_bounds(key_layout::TIME_MARKS);
+        let bounds = (first.map(|first| first.max(self.first_mark.clone())), end);
+        let (from, to) = as_slices(&bounds);
+        let mut last = None;
+        for pair in step.state.scan(from, to) {
+            let (key, record) = pair?;
+            if !TimeMark::decode(record).is_ok_and(|mark| mark.clock < step.horizon) {
+                break;
+            }
+            self.first_mark = Bytes::copy_from_slice(&key);
+            let Some(earlier) = last.replace(key) else { continue };
+            step.removed.delete(earlier);
+            step.left = step.left.saturating_sub(1);
+            if step.left == 0 {
+                return Ok(false);
+            }
+        }
         Ok(true)
     }
 

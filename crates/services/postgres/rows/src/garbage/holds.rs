@@ -17,6 +17,9 @@ use std::collections::BTreeMap;
 use store::codec::get_u64;
 use store::{Batch, DecodeError, PREFIX_LENGTH, StateView, StoreFailure, as_slices};
 
+/// Stands for the member whose hold keeps the history that databases have asked for.
+pub const RETENTION_HOLDER: NodeId = NodeId(0);
+
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Hold {
     at: Timestamp,
@@ -113,6 +116,7 @@ impl Reader {
     /// # Errors
     /// If the engine fails.
     pub fn oldest_hold(&self) -> Result<Option<Timestamp>, StoreFailure> {
-        Ok(Holds::open(&self.view)?.0.values().map(|hold| hold.at).min())
+        let holds = Holds::open(&self.view)?.0.into_iter();
+        Ok(holds.filter(|(member, _)| *member != RETENTION_HOLDER).map(|(_, hold)| hold.at).min())
     }
 }

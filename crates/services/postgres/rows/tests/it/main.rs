@@ -15,4 +15,5 @@ mod reservations;
 mod scripts;
 mod stages;
 mod support;
+mod time_marks;
 mod transactions;

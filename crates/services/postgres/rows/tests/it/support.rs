@@ -17,6 +17,8 @@ pub(crate) struct Group {
     pub(crate) engine: MeteredEngine,
     machine: StateMachine,
     sequence: u64,
+    /// When its next entries are proposed.
+    pub(crate) wall_ms: u64,
 }
 
 pub(crate) fn key(text: &str) -> Bytes {
@@ -52,7 +54,7 @@ impl Group {
     fn on(engine: MeteredEngine) -> Group {
         let limits = StoreLimits { snapshot_chunk_bytes: 256, ..StoreLimits::default() };
         let machine = StateMachine::open(Arc::new(engine.clone()), GROUP, sql_rows::kind(), limits);
-        Group { engine, machine: machine.expect("the state is readable"), sequence: 0 }
+        Group { engine, machine: machine.expect("the state is readable"), sequence: 0, wall_ms: 0 }
     }
 
     fn apply(&mut self, command: Bytes) -> store::Outcome {
@@ -61,7 +63,7 @@ impl Group {
             session: SESSION,
             sequence: self.sequence,
             answered_below: self.sequence.saturating_sub(4),
-            advisory_time_ms: 0,
+            advisory_time_ms: self.wall_ms,
             caller: None,
             command,
         };

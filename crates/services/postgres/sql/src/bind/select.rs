@@ -68,6 +68,7 @@ impl Binder<'_> {
         locks: &[RowLock],
         keys: Keys,
     ) -> Result<Bound> {
+        select.as_of.as_deref().map_or(Ok(()), |time| self.as_of(time))?;
         if select.into.is_some() {
             return match self.views {
                 0 => refuse(state::SYNTAX_ERROR, "SELECT ... INTO is not allowed here"),

@@ -68,6 +68,8 @@ pub(crate) struct TransactionState {
     pub(crate) administrative: Vec<String>,
     /// What the host has answered when it was asked for an id.
     pub(crate) id: Option<Result<TransactionId, Box<Error>>>,
+    /// Set if it reads its tables as of an earlier time.
+    pub(crate) past: Option<Arc<super::past::Past>>,
     /// Others may import one of its snapshots.
     pub(crate) has_exported: bool,
     /// The host has staged its bulk.

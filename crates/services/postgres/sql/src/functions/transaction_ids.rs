@@ -82,6 +82,7 @@ fn assigned_id(context: &mut Context, none: &[Datum], signature: &Signature) -> 
 }
 
 fn current_snapshot(context: &mut Context, _: &[Datum], _: &Signature) -> Result<Datum> {
+    context.refuse_in_past("pg_current_snapshot()")?;
     require_ids(context)?;
     // The bound speaks of the rows in all groups.
     context.require_wide()?;

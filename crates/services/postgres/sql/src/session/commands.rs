@@ -183,6 +183,12 @@ impl Session {
                 TransactionMode::Isolation(level) => {
                     ("default_transaction_isolation", level.name())
                 }
+                TransactionMode::AsOf(_) => {
+                    return refuse(
+                        state::FEATURE_NOT_SUPPORTED,
+                        "AS OF SYSTEM TIME cannot be the default of a session",
+                    );
+                }
                 TransactionMode::ReadOnly => ("default_transaction_read_only", "on"),
                 TransactionMode::ReadWrite => ("default_transaction_read_only", "off"),
                 TransactionMode::Deferrable => ("default_transaction_deferrable", "on"),
@@ -206,6 +212,10 @@ impl Session {
         value: Option<String>,
         local: bool,
     ) -> Result<()> {
+        if value.is_some() && name.eq_ignore_ascii_case(crate::settings::HISTORY_RETENTION) {
+            let message = format!("parameter \"{name}\" can be set only by ALTER DATABASE");
+            return refuse(state::FEATURE_NOT_SUPPORTED, message);
+        }
         let mut settings = self.context.settings.clone();
         match &value {
             Some(value) => settings.set(name, value)?,

@@ -71,6 +71,7 @@ impl Exported {
 impl Context {
     /// `pg_export_snapshot()`
     pub(crate) fn export_snapshot(&mut self) -> Result<String> {
+        self.refuse_in_past("pg_export_snapshot()")?;
         self.require_wide()?;
         let exported = Exported {
             at: self.transaction()?.timestamp(),

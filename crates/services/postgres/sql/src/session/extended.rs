@@ -30,6 +30,7 @@ impl Session {
         let keeps_snapshot = self.context.has_snapshot()
             && self.context.transaction.isolation != Isolation::ReadCommitted;
         !keeps_snapshot
+            && statement.command.as_of().is_none()
             && self.transaction_status() != TransactionStatus::Failed
             && !self.plans.is_long(&statement)
             && self.plans.needs_snapshot(&statement)

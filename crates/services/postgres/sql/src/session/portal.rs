@@ -312,6 +312,9 @@ impl Session {
                 self.context.provide_snapshot(snapshot);
             }
         }
+        if let Some(time) = portal.statement.command.as_of() {
+            self.begin_past_query(time, &portal.parameters)?;
+        }
         self.context.require_wide_in_place()?;
         match portal.procedure.as_ref().filter(|run| run.has_ended_transaction()) {
             Some(run) => {
@@ -432,6 +435,9 @@ impl Session {
             if !is_close(command) {
                 self.finish_due_cursors()?;
             }
+        }
+        if !ends_block {
+            self.refuse_after_past_query()?;
         }
         self.open_block(false);
         let block = self.block.as_mut().expect("it was just opened");

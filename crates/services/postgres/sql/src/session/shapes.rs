@@ -50,12 +50,12 @@ impl Session {
         }
         let types = shape.literals.iter().map(declared).collect();
         match self.context.prepare(shape.statement(), types, syntax) {
-            Ok(statement) => {
+            Ok(statement) if statement.command.as_of().is_none() => {
                 let shaped = Shaped { key: shape.key, literals: shape.literals, text };
                 Ok(Portal::plain(statement, Some(shaped)))
             }
-            // Several statements have no shape.
-            Err(_) => {
+            // Several statements have no shape. A query of the past needs its time before a plan.
+            _ => {
                 self.give_up_shape(&shape.key);
                 Err(text)
             }

@@ -101,7 +101,10 @@ impl Session {
     ) -> Result<&'static str> {
         Ok(match statement {
             TransactionStatement::Begin { modes, tag } => {
-                if self.block.as_ref().is_some_and(|block| block.explicit) {
+                // BEGIN AS OF SYSTEM TIME runs again once it has its snapshots.
+                if self.block.as_ref().is_some_and(|block| block.explicit)
+                    && self.past_rows.is_none()
+                {
                     self.refuse_if_failed()?;
                     let message = "there is already a transaction in progress";
                     self.context.notice("WARNING", Error::new(state::ACTIVE_TRANSACTION, message));
@@ -233,8 +236,10 @@ impl Session {
     }
 
     pub(super) fn set_transaction_modes(&mut self, modes: &[TransactionMode]) -> Result<()> {
+        let mut as_of = None;
         for mode in modes {
             match mode {
+                TransactionMode::AsOf(time) => as_of = Some(time),
                 TransactionMode::ReadOnly => self.context.transaction.read_only = true,
                 TransactionMode::ReadWrite => {
                     self.check_read_write()?;
@@ -262,7 +267,7 @@ impl Session {
                 }
             }
         }
-        Ok(())
+        as_of.map_or(Ok(()), |time| self.begin_past_block(time))
     }
 
     /// A read-only transaction can become read-write only at its beginning.

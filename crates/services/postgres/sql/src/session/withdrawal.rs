@@ -86,6 +86,7 @@ impl Session {
             && !(portal.committed || self.committing || block.failed)
             && self.autonomous.is_none()
             && self.context.transaction.id.is_none()
+            && self.context.transaction.past.is_none()
             && self.context.portals.keys().all(|other| other.is_empty() || other == name)
             && self.context.transaction.large_objects.is_unused()
             && !self.context.locks.holds_advisory()

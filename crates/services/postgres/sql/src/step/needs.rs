@@ -72,6 +72,8 @@ pub enum Need {
     // No statement waits in place for the following ones.
     /// Read as of this timestamp, and answer with [`Answer::ImportedSnapshot`].
     ImportedSnapshot(Timestamp),
+    /// Read as of so many milliseconds since 1970, and answer with [`Answer::Past`].
+    Past { wall_ms: u64 },
     /// Send the client's transaction, and answer with its [outcome](Answer::Outcome).
     Commit(Box<Commit>),
     /// Stage the bulk of a large transaction, and answer with [`Answer::Staged`]. The next
@@ -88,6 +90,14 @@ pub enum Need {
     CopyData,
 }
 
+/// The snapshots of a transaction that reads the past.
+#[derive(Clone)]
+pub struct PastRows {
+    /// For definitions and privileges. It has at least what was committed at the past time.
+    pub present: Arc<dyn RowSnapshot>,
+    pub past: Arc<dyn RowSnapshot>,
+}
+
 /// What the host has found for a [`Need`].
 pub enum Answer {
     Done,
@@ -100,6 +110,8 @@ pub enum Answer {
     StaleSnapshot(Arc<dyn RowSnapshot>),
     /// `None` if the timestamp cannot be read any more.
     ImportedSnapshot(Box<Result<Option<Arc<dyn RowSnapshot>>, Error>>),
+    /// `None` if that time cannot be read any more.
+    Past(Box<Result<Option<PastRows>, Error>>),
     Locks(LockAnswer),
     /// In the order of the requests.
     Sequences(Vec<SequenceAnswer>),

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use sql_transactions::{Check, OUTBOX_STORAGES, RowSnapshot, Transaction};
 
@@ -9,6 +10,7 @@ use crate::catalog::databases::Databases;
 use crate::catalog::number_blocks;
 use crate::catalog::{Catalog, ConstraintKind, load};
 use crate::outcome::Result;
+use crate::settings::{HISTORY_RETENTION, read_duration};
 use sql_transactions::DatabaseRows;
 
 /// A table with its indexes, and all tables that foreign keys connect with it: the numbers of their
@@ -24,6 +26,14 @@ pub fn families(snapshot: Arc<dyn RowSnapshot>) -> Option<Vec<Family>> {
 pub fn database_numbers(snapshot: Arc<dyn RowSnapshot>) -> Option<Vec<u32>> {
     let databases = Databases::load(&mut Transaction::new(snapshot), Check::Never).ok()?;
     Some(databases.all().map(|(database, _)| database).collect())
+}
+
+/// The longest history that a database has asked for. `None` if that cannot be read now.
+pub fn history_retention(snapshot: Arc<dyn RowSnapshot>) -> Option<Duration> {
+    let databases = Databases::load(&mut Transaction::new(snapshot), Check::Never).ok()?;
+    let wanted =
+        |(database, _)| read_duration(databases.settings_of(database, "").get(HISTORY_RETENTION)?);
+    Some(Duration::from_millis(databases.all().filter_map(wanted).max().unwrap_or(0)))
 }
 
 /// The rows of one database. `None` if its catalog cannot be read now.

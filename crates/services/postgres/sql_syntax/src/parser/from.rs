@@ -122,7 +122,7 @@ impl Parser<'_> {
         if self.at("global") && self.begins_join(1) {
             return self.has_table_called_global();
         }
-        self.take("as") || self.at_ident()
+        !self.at_as_of() && (self.take("as") || self.at_ident())
     }
 
     /// In `t global JOIN u`, the word is an alias if anything is qualified with it.

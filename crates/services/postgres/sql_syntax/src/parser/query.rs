@@ -193,6 +193,7 @@ impl Parser<'_> {
         }
         select.into = self.after("into", Self::select_into)?;
         select.from = self.after("from", Self::table_list)?.unwrap_or_default();
+        select.as_of = self.as_of()?;
         select.filter = self.after("where", Self::expression)?;
         if self.take("group") {
             self.expect("by")?;
@@ -208,6 +209,19 @@ impl Parser<'_> {
             })?;
         }
         Ok(select)
+    }
+
+    pub(crate) fn at_as_of(&self) -> bool {
+        self.at("as") && self.at_all(&["as", "of", "system", "time"])
+    }
+
+    /// `AS OF SYSTEM TIME` and its time, if they follow.
+    pub(crate) fn as_of(&mut self) -> Result<Option<Box<Expr>>> {
+        if !self.at_as_of() {
+            return Ok(None);
+        }
+        self.expect_all(&["as", "of", "system", "time"])?;
+        Ok(Some(Box::new(self.expression()?)))
     }
 
     /// Whether a token can follow an item of a select list.

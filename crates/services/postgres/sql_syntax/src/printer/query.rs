@@ -110,6 +110,7 @@ impl Output {
             self.name(&into.name);
         }
         self.clause(" FROM ", &select.from, Self::source);
+        self.optional(" AS OF SYSTEM TIME ", select.as_of.as_deref());
         self.optional(" WHERE ", select.filter.as_ref());
         let keywords = if select.group_distinct { " GROUP BY DISTINCT " } else { " GROUP BY " };
         self.clause(keywords, &select.group_by, Self::group_item);

@@ -1,7 +1,7 @@
 //! BEGIN, COMMIT, ROLLBACK, savepoints and LOCK.
 
 use super::{SessionStatement, take_before_name};
-use crate::tree::{Ident, Relation};
+use crate::tree::{Expr, Ident, Relation};
 use crate::{Parser, Result};
 
 #[derive(Clone, Debug)]
@@ -16,8 +16,10 @@ pub enum TransactionStatement {
     SetSnapshot(String),
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub enum TransactionMode {
+    /// `AS OF SYSTEM TIME`.
+    AsOf(Box<Expr>),
     Isolation(IsolationLevel),
     ReadOnly,
     ReadWrite,
@@ -109,7 +111,12 @@ fn optional_modes(parser: &mut Parser<'_>) -> Result<Vec<TransactionMode>> {
 pub(super) fn modes(parser: &mut Parser<'_>) -> Result<Vec<TransactionMode>> {
     let mut modes = Vec::new();
     loop {
-        match parser.expect_any(&["isolation", "read", "deferrable", "not"])? {
+        let first = match parser.at_as_of() {
+            true => "as",
+            false => parser.expect_any(&["isolation", "read", "deferrable", "not"])?,
+        };
+        match first {
+            "as" => modes.extend(parser.as_of()?.map(TransactionMode::AsOf)),
             "isolation" => modes.push(TransactionMode::Isolation(isolation_level(parser)?)),
             "read" if parser.take("only") => modes.push(TransactionMode::ReadOnly),
             "read" => modes.push(parser.expect("write").map(|()| TransactionMode::ReadWrite)?),

@@ -18,6 +18,17 @@ pub struct Query {
     pub span: Span,
 }
 
+impl Query {
+    /// The `AS OF SYSTEM TIME` of its first SELECT, which holds for all of it.
+    pub fn as_of(&self) -> Option<&Expr> {
+        match &self.body {
+            QueryBody::Select(select) => select.as_of.as_deref(),
+            QueryBody::SetOperations { first, .. } => first.as_of(),
+            _ => None,
+        }
+    }
+}
+
 impl From<QueryBody> for Query {
     fn from(body: QueryBody) -> Self {
         Self {
@@ -118,6 +129,8 @@ pub struct Select {
     pub items: Vec<SelectItem>,
     pub into: Option<SelectInto>,
     pub from: Vec<FromItem>,
+    /// `AS OF SYSTEM TIME`.
+    pub as_of: Option<Box<Expr>>,
     pub filter: Option<Expr>,
     pub group_by: Vec<GroupItem>,
     /// `GROUP BY DISTINCT`.

@@ -28,6 +28,7 @@ impl SessionRunner {
             (_, Some(stale)) => Answer::StaleSnapshot(stale),
             (Need::Snapshot, _) => self.next_snapshot(client).await,
             (Need::ImportedSnapshot(at), _) => Box::pin(self.import_snapshot(client, at)).await,
+            (Need::Past { wall_ms }, _) => Box::pin(self.read_past(client, wall_ms)).await,
             (Need::Commit(commit), _) => {
                 Answer::Outcome(Box::pin(self.commit(client, session, *commit)).await)
             }

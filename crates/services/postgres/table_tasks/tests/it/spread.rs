@@ -16,6 +16,7 @@ const DATABASE: u32 = 5;
 const GROUPS: [GroupId; 3] = [FIRST, GroupId(FIRST.0 + 1), GroupId(FIRST.0 + 2)];
 const CATALOG: DatabaseCatalog = DatabaseCatalog {
     numbers: |_| Some(vec![DATABASE]),
+    retention: |_| Some(std::time::Duration::ZERO),
     rows: |_, database| {
         let storages = STORAGES.map(|storage| storage..storage + 1).into();
         Some(DatabaseRows { database, storages, sequences: Vec::new() })
