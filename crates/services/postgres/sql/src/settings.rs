@@ -411,6 +411,12 @@ impl Settings {
     }
 }
 
+/// The error for [`HISTORY_RETENTION`] in a session or for a role.
+pub(crate) fn only_of_databases() -> Error {
+    let message = format!("parameter \"{HISTORY_RETENTION}\" can be set only by ALTER DATABASE");
+    Error::new(state::FEATURE_NOT_SUPPORTED, message)
+}
+
 /// The warning for a value that is kept and shown, but changes nothing.
 pub(crate) fn without_effect(name: &str, value: &str) -> Option<Error> {
     let reason = match name.to_ascii_lowercase().as_str() {

@@ -168,7 +168,7 @@ impl ClusterSnapshot {
     }
 
     /// The same snapshot at an earlier timestamp, if that can still be read. It has not read yet,
-    /// and all its groups are open.
+    /// and all its groups are open, or the first one is and has reached that timestamp.
     pub(crate) fn back_to(
         mut self,
         at: Timestamp,

@@ -180,7 +180,8 @@ impl Moment {
     }
 
     pub(crate) fn back_to(self, all: &Snapshots, at: Timestamp) -> Result<Moment, StoreFailure> {
-        let shared_at = shared_at(all.clocks(), at)?;
+        let has_reached = all.readers.first().is_some_and(|(_, first)| first.clock() >= at);
+        let shared_at = if has_reached { at } else { shared_at(all.clocks(), at)? };
         let shared_since = self.shared_since.filter(|since| *since <= shared_at);
         Ok(Moment { timestamp: at, shared_at, shared_since, ..self })
     }

@@ -94,6 +94,8 @@ fn a_time_that_cannot_be_read_is_an_error() {
     assert_eq!(last(client, &format!("{alter} = '30d'")), "error 22023");
     assert_eq!(last(client, &format!("{alter} = '2h'")), "ALTER DATABASE");
     assert_eq!(server.log_in().query("show quorate.history_retention")[0], "2h");
+    client.query("create role keeper; alter database postgres owner to keeper; set role keeper");
+    assert_eq!(last(client, &format!("{alter} = '3h'")), "error 42501");
 }
 
 #[test]

@@ -14,6 +14,7 @@ use crate::catalog::number_blocks::NumberBlocks;
 use crate::catalog::origin::TEMPLATES_LEVEL;
 use crate::context::Context;
 use crate::outcome::{Result, refuse};
+use crate::settings::{HISTORY_RETENTION, only_of_databases};
 use sql_rows::limits::HOMES_LEVEL;
 use sql_transactions::Home;
 
@@ -190,6 +191,16 @@ fn set(
         SettingChange::ResetAll => (None, None),
     };
     key.iter().zip(&value).try_for_each(|(key, value)| context.check_setting(key, value))?;
+    if key.as_deref() == Some(HISTORY_RETENTION) && value.is_some() {
+        if role.is_some() {
+            return Err(only_of_databases().into());
+        }
+        // Old row versions use the disks of all databases.
+        if !context.principal()?.attributes.superuser {
+            let message = format!("permission denied to set parameter \"{HISTORY_RETENTION}\"");
+            return refuse(state::INSUFFICIENT_PRIVILEGE, message);
+        }
+    }
     databases.set(database, role, key.as_deref(), value.as_deref());
     let (most, permissions) =
         (crate::limits::INITIAL_SETTINGS_BYTES, context.principal()?.permissions);

@@ -213,8 +213,7 @@ impl Session {
         local: bool,
     ) -> Result<()> {
         if value.is_some() && name.eq_ignore_ascii_case(crate::settings::HISTORY_RETENTION) {
-            let message = format!("parameter \"{name}\" can be set only by ALTER DATABASE");
-            return refuse(state::FEATURE_NOT_SUPPORTED, message);
+            return Err(crate::settings::only_of_databases().into());
         }
         let mut settings = self.context.settings.clone();
         match &value {
