@@ -145,12 +145,18 @@ impl Binder<'_> {
         self.equality_of(types)?.require_plain(what)
     }
 
-    /// Rejects a call that looks for a part of a text or an element of an array by its bytes.
-    pub(super) fn check_search(&mut self, function: &str, values: &[Typed]) -> Result<()> {
+    /// The order whose keys stand for the first two arguments of a search in an array. Rejects
+    /// other calls that would look for a part of a text or array by its bytes.
+    pub(super) fn equality_of_search(
+        &mut self,
+        function: &str,
+        values: &[Typed],
+    ) -> Result<TextOrder> {
         let types = || values.iter().map(|value| value.data_type);
         if types().all(|kind| kind.collation.is_default() && !has_fields(kind)) {
-            return Ok(());
+            return Ok(TextOrder::default());
         }
+        let compared = || types().filter(|kind| kind.is_collatable() || has_fields(*kind));
         let what = match function {
             "~~" => "LIKE",
             "~~*" => "ILIKE",
@@ -159,12 +165,14 @@ impl Binder<'_> {
             _ if function.starts_with("regexp_") => "regular expressions",
             "strpos" | "replace" | "split_part" | "starts_with" | "^@" | "string_to_array"
             | "string_to_table" => "substring searches",
-            "@>" | "<@" | "&&" | "array_position" | "array_positions" | "array_remove"
-            | "array_replace" => "searches in arrays",
-            _ => return Ok(()),
+            "@>" | "<@" | "&&" | "array_position" | "array_positions" => {
+                return self.equality_of(&compared().collect::<Vec<_>>());
+            }
+            "array_remove" | "array_replace" => function,
+            _ => return Ok(TextOrder::default()),
         };
-        let types = types().filter(|kind| kind.is_collatable() || has_fields(*kind));
-        self.require_deterministic(&types.collect::<Vec<_>>(), what)
+        self.require_deterministic(&compared().collect::<Vec<_>>(), what)?;
+        Ok(TextOrder::default())
     }
 
     /// The keys by which DISTINCT tells rows with these columns apart; `None` for the whole rows.

@@ -410,7 +410,7 @@ impl Binder<'_> {
         if self.takes_notes() && functions::needs_level_8(function) {
             self.require_storable(function.name)?;
         }
-        self.check_search(function.name, &values)?;
+        let equality = self.equality_of_search(function.name, &values)?;
         let domain = values.first().and_then(|it| domain_of_result(function.name, it.data_type));
         let data_type = self.result_type(signature.result, &values)?.in_domain(domain);
         let wanted = signature.arguments.clone();
@@ -418,7 +418,11 @@ impl Binder<'_> {
             .into_iter()
             .zip(wanted)
             .map(|(value, wanted)| self.coerce(value, wanted, Strictness::Implicit));
-        let arguments = coerced.collect::<Result<Vec<Expr>>>()?;
+        let keyed = |(at, value): (usize, Result<Expr>)| match at {
+            0 | 1 => value.map(|value| equality.key(value)),
+            _ => value,
+        };
+        let arguments = coerced.enumerate().map(keyed).collect::<Result<Vec<Expr>>>()?;
         self.has_effects |= function.is_volatile();
         self.calls_programs |= function.is_volatile() && functions::runs_statements(function);
         // A parameter may name the configuration of a user.

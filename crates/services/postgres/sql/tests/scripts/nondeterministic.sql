@@ -49,3 +49,13 @@ do $$ begin alter table names alter name type text collate ci; exception when un
 delete from names where name = 'A';
 alter table names alter name type text collate ci;
 insert into names values ('A');
+-- Searches in arrays.
+create collation any_case (provider = icu, locale = 'und-u-ks-level2', deterministic = false);
+create table paths (id int, path text[] collate any_case check (array_position(path, null) is null));
+create index on paths using gin ((path collate "C"));
+insert into paths values (1, '{Eu,Sales,SALES}'), (2, '{us}'), (3, '{}'), (4, null);
+insert into paths values (5, '{eu,null}');
+select id, array_position(path, 'sales'), array_position(path, 'sales', 3), array_positions(path, 'sales'), path @> '{eu}' as has, path <@ array['US', 'x'] as within, path && '{Us,EU}' as meets from paths order by id;
+select id from paths where path @> '{SALES}';
+select id from paths where path collate "C" @> '{sales}';
+select array_position(array['a', 'B'], 'b' collate any_case), array_position(array['a', 'B'], 'b');
