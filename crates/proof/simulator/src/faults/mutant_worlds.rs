@@ -265,6 +265,12 @@ fn shape_for_tasks(bug: Bug, swarm: &mut Swarm) {
         }
         Bug::CommitNotRechecked | Bug::EarlierHolderMissed => swarm.faults.clear(),
         Bug::IndexBeforeGrant => late_appliers(swarm),
+        other => shape_for_sql(other, swarm),
+    }
+}
+
+fn shape_for_sql(bug: Bug, swarm: &mut Swarm) {
+    match bug {
         Bug::EndedIdCommits => {
             // A process stands still until the ids of its transactions have expired.
             swarm.faults.clear();

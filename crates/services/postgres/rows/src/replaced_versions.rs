@@ -1,7 +1,7 @@
 //! Replaced Versions: a scan of an old snapshot reads them in one pass, beside the newest ones.
 //!
 //! Both spaces have their rows in the same order, so the version of the next changed row is mostly
-//! a few records ahead. Where many lie in between, as those of a hot row do, the pass seeks instead.
+//! a few records ahead. Where many lie in between, as those of a hot row do, the pass seeks.
 //!
 //! Invariant: the answers are those of [`Reader::seen_before`].
 

@@ -511,8 +511,8 @@ impl Machine for RowMachine {
 
     fn events_for_leader(&mut self) -> Option<Parcel> {
         let (clock, deleted_rows) = (self.main.clock, std::mem::take(&mut self.deleted_rows));
-        let is_news = self.told.replace(clock) != Some(clock) || deleted_rows > 0;
-        is_news.then(|| Parcel::new(Progress { clock, deleted_rows }))
+        let has_events = self.told.replace(clock) != Some(clock) || deleted_rows > 0;
+        has_events.then(|| Parcel::new(Progress { clock, deleted_rows }))
     }
 
     fn background_step(

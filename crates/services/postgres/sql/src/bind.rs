@@ -62,7 +62,7 @@ use crate::access::denied;
 use crate::catalog::{Catalog, Relation, RelationKind};
 use crate::command::Command;
 use crate::context::Context;
-use crate::large_objects::is_own_table;
+use crate::context::large_objects::is_own_table;
 use crate::names;
 use crate::outcome::{Result, refuse};
 use crate::plan::{AggregateCall, Expr, Plan, PlanKind, SystemColumns, WindowCall};

@@ -65,9 +65,9 @@ use crate::access::{Privileges, denied};
 use crate::bind::{Binder, missing_relation};
 use crate::catalog::temporary;
 use crate::catalog::{Catalog, Relation, Schema, TEMPORARY_SCHEMA};
-use crate::context::Context;
+use crate::context::large_objects::is_own_table;
+use crate::context::{Context, require_level};
 use crate::execute::evaluate::evaluate_all;
-use crate::large_objects::is_own_table;
 use crate::names;
 use crate::outcome::{Result, refuse};
 
@@ -339,14 +339,4 @@ fn require_level_8(context: &mut Context, what: &str) -> Result<()> {
 
 fn has_level_7(context: &mut Context) -> Result<bool> {
     Ok(context.transaction()?.feature_level() >= LEVEL_7)
-}
-
-/// Rejects a definition that nodes below this feature level would misread.
-pub(crate) fn require_level(context: &mut Context, level: u32, what: &str) -> Result<()> {
-    if context.transaction()?.feature_level() >= level {
-        return Ok(());
-    }
-    let message = format!("{what} needs feature level {level}");
-    let error = Error::new(state::FEATURE_NOT_SUPPORTED, message);
-    Err(error.hint("Upgrade all nodes, and then finalize the upgrade.").into())
 }

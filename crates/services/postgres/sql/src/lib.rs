@@ -62,7 +62,6 @@ mod ddl;
 mod execute;
 mod functions;
 mod inverted;
-mod large_objects;
 mod lazy;
 pub mod limits;
 mod locks;

@@ -486,7 +486,7 @@ fn checked_text(name: &str, value: &str, before: &str) -> Result<String, Error> 
     let valid =
         match name {
             "TimeZone" => {
-                // A number counts the hours east of Greenwich, other than in a name such as `UTC+3`.
+                // A number counts the hours east of Greenwich, unlike a name such as `UTC+3`.
                 let hours = value.trim().parse::<f64>().ok().filter(|hours| hours.abs() < 24.0);
                 let fixed = hours.map(|hours| (hours * 3600.0).round() as i64);
                 return fixed

@@ -16,6 +16,7 @@ pub mod limits;
 pub mod ltree;
 pub mod matcher;
 pub mod search;
+pub mod transaction_snapshot;
 pub mod value;
 pub mod vector;
 mod whitespace;

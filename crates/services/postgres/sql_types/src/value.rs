@@ -33,6 +33,5 @@ pub mod row_encoding;
 mod row_key;
 pub mod text_form;
 pub mod time_zone;
-pub mod transaction_snapshot;
 pub mod type_catalog;
 pub mod zoned_time;

@@ -229,7 +229,7 @@ pub(super) struct Run {
     long_bytes: usize,
     /// Index into `entries`, by the hash of the key.
     places: HashTable<u32>,
-    /// The [`beginning_bit`] of each key. A look at `places` would mostly miss the processor's cache.
+    /// The [`beginning_bit`] of each key. A look at `places` would mostly miss the CPU's cache.
     beginnings: u64,
 }
 

@@ -43,7 +43,7 @@ impl SettingAside {
         until > Timestamp(0) && self.next_list.0 <= until
     }
 
-    /// Moves deletions from after the horizon and up to `until`. It looks at about `budget` changes.
+    /// Moves deletions from after the horizon and up to `until`. It reads about `budget` changes.
     pub(crate) fn step(
         &mut self,
         (state, layout): (&dyn EngineSnapshot, Layout),

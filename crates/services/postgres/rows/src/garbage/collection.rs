@@ -252,7 +252,7 @@ impl Collection {
         Ok(true)
     }
 
-    /// Removes the marks before the horizon but the last one, which shows that older times are gone.
+    /// Removes the marks before the horizon but the last, which shows that older times are gone.
     fn remove_time_marks(&mut self, step: &mut Step<'_>) -> Result<bool, StoreFailure> {
         let (first, end) = step.layout.space_bounds(key_layout::TIME_MARKS);
         let bounds = (first.map(|first| first.max(self.first_mark.clone())), end);

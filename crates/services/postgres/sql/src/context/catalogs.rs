@@ -201,3 +201,13 @@ impl Context {
         self.known_catalog = Arc::new(stale);
     }
 }
+
+/// Rejects a definition that nodes below this feature level would misread.
+pub(crate) fn require_level(context: &mut Context, level: u32, what: &str) -> Result<()> {
+    if context.transaction()?.feature_level() >= level {
+        return Ok(());
+    }
+    let message = format!("{what} needs feature level {level}");
+    let error = Error::new(state::FEATURE_NOT_SUPPORTED, message);
+    Err(error.hint("Upgrade all nodes, and then finalize the upgrade.").into())
+}

@@ -18,7 +18,7 @@ use super::waits::RunState;
 use super::{Context, RandomMark};
 use crate::catalog::Routine;
 use crate::command::Command;
-use crate::large_objects::descriptors::Descriptors;
+use crate::context::large_objects::descriptors::Descriptors;
 use crate::lazy::LazySet;
 use crate::limits::{CONTENDED_RESTARTS, SNAPSHOT_WORK};
 use crate::outcome::{Fail, MISSED_ROWS, Pause, Result};

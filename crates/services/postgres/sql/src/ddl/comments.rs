@@ -10,7 +10,7 @@ use super::{constraints, extensions, find_in, routines, triggers, user_types};
 use crate::bind::column_of;
 use crate::catalog::{Catalog, Relation};
 use crate::context::Context;
-use crate::large_objects::LargeObject;
+use crate::context::large_objects::LargeObject;
 use crate::names::{folded, parts};
 use crate::outcome::{Result, refuse};
 

@@ -1,8 +1,8 @@
 //! Key table: a hash table that numbers the different keys of a join, a grouping or DISTINCT.
 //!
 //! It uses open addressing with linear probing. The hash is SipHash with the session's secret, so a
-//! client cannot choose keys for one slot. Keys whose 32 bits of it are those of an earlier one lie in a
-//! B-tree. Under `quorate.plan = plain` all keys have one hash, so that only comparisons decide.
+//! client cannot choose keys for one slot. Keys whose 32 bits of it are those of an earlier one
+//! lie in a B-tree. Under `quorate.plan = plain` all keys have one hash, so only comparisons count.
 //!
 //! Invariant: keys are numbered in the order in which they came, and no result depends on a hash.
 //! Not here: rows beyond a grant (`partitions`).

@@ -265,7 +265,7 @@ fn description_in(context: &mut Context, arguments: &[Datum]) -> Result<Datum> {
         return description(context, &arguments[0], 0);
     }
     let object = arguments[0].as_int().and_then(|oid| u32::try_from(oid).ok()).unwrap_or(0);
-    let found = crate::large_objects::comments(context, Some(object))?.pop();
+    let found = crate::context::large_objects::comments(context, Some(object))?.pop();
     Ok(found.and_then(|mut row| row.pop()).unwrap_or(Datum::Null))
 }
 

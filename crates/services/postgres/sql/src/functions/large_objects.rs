@@ -9,9 +9,9 @@ use sql_types::value::datum::Datum;
 use super::{Function, function};
 use crate::access::Privileges;
 use crate::context::Context;
-use crate::large_objects::descriptors::Descriptor;
-use crate::large_objects::pages::{self, OBJECT_BYTES_MAX};
-use crate::large_objects::{LargeObject, Purpose};
+use crate::context::large_objects::descriptors::Descriptor;
+use crate::context::large_objects::pages::{self, OBJECT_BYTES_MAX};
+use crate::context::large_objects::{LargeObject, Purpose};
 use crate::outcome::{Result, refuse};
 
 /// The flags of `lo_open`.

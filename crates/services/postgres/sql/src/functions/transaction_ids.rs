@@ -6,9 +6,9 @@
 use sql_rows::limits::TRANSACTION_IDS_LEVEL;
 use sql_transactions::OpenIds;
 use sql_types::error::{Error, state};
+use sql_types::transaction_snapshot::TransactionSnapshot;
 use sql_types::value::data_type::oid::*;
 use sql_types::value::datum::Datum;
-use sql_types::value::transaction_snapshot::TransactionSnapshot;
 
 use super::{Function, function};
 use crate::context::Context;

@@ -6,15 +6,15 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use sql_syntax::session::Motion;
-use sql_types::error::{SqlState, state};
+use sql_types::error::state;
 use sql_types::value::data_type::DataType;
 use sql_types::value::datum::{Datum, Row};
-use sql_types::value::row_encoding::{decode_row, encode_row};
 
 use super::code::{Destination, Source, Step};
 use super::embedded::Wanted;
 use super::frame::{Frame, convert};
 use crate::context::Context;
+use crate::context::cursor_position::Position;
 use crate::execute::{DetachedQuery, RowHistory, RowQueue};
 use crate::lazy::LazyMap;
 use crate::outcome::{Result, refuse};
@@ -35,38 +35,6 @@ pub(crate) struct OpenCursor {
     rest: Option<Arc<Mutex<Rest>>>,
     /// A portal has its own.
     pub(crate) declaration: Option<Declaration>,
-}
-
-/// The rows of tables that a cursor stands on.
-pub(crate) struct Position {
-    pub(crate) is_on_row: bool,
-    /// Each table with the key of its row, which is NULL where an outer join has found none.
-    pub(crate) keys: Vec<(u32, Datum)>,
-}
-
-impl Position {
-    /// The code of the error for a cursor that stands on no row of a table.
-    pub(crate) const INVALID: SqlState = SqlState("24000");
-
-    /// The row ends with the keys of these tables.
-    pub(crate) fn of(tables: &[u32], row: Option<&[Datum]>) -> Self {
-        let key =
-            |at: usize| row.map_or(Datum::Null, |row| row[row.len() - tables.len() + at].clone());
-        let keys = tables.iter().enumerate().map(|(at, table)| (*table, key(at))).collect();
-        Self { is_on_row: row.is_some(), keys }
-    }
-
-    /// A position on a row, as the value of a variable.
-    pub(super) fn encode(self) -> Datum {
-        let values = self.keys.into_iter().flat_map(|(oid, key)| [Datum::Int(oid.into()), key]);
-        Datum::Bytes(encode_row(&values.collect::<Row>())[..].into())
-    }
-
-    pub(crate) fn decode(value: &Datum) -> Result<Self> {
-        let values = decode_row(value.as_bytes())?;
-        let key = |[oid, key]: &[Datum; 2]| Some((u32::try_from(oid.as_int()?).ok()?, key.clone()));
-        Ok(Self { is_on_row: true, keys: values.as_chunks().0.iter().filter_map(key).collect() })
-    }
 }
 
 /// What `pg_cursors` shows of a cursor or portal.

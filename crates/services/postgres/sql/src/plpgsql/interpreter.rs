@@ -7,10 +7,10 @@ use sql_types::value::data_type::{DataType, element_of, oid};
 use sql_types::value::datum::{Datum, Record, Row};
 
 use super::code::{Destination, HELD, Heights, Instruction, SQLERRM, SQLSTATE, Source, Sql};
-use super::cursors::Position;
 use super::embedded::{Answer, Wanted};
 use super::exceptions;
 use super::frame::{Frame, convert};
+use crate::context::cursor_position::Position;
 use crate::context::{Context, Savepoint};
 use crate::execute::{DetachedQuery, RowHistory, RowQueue};
 use crate::outcome::{Fail, Result, refuse};

@@ -16,7 +16,7 @@ use crate::access::{
 use crate::catalog::databases::Databases;
 use crate::catalog::{Catalog, FIRST_STORAGE, PUBLIC};
 use crate::context::Context;
-use crate::large_objects;
+use crate::context::large_objects;
 use crate::outcome::{Result, refuse};
 use crate::settings::PostgresVersion;
 

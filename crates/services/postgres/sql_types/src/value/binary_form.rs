@@ -11,11 +11,11 @@ use super::json::Json;
 use super::numeric::Numeric;
 use super::range;
 use super::text_form::{Forms, to_text};
-use super::transaction_snapshot::TransactionSnapshot;
 use super::zoned_time::ZonedTime;
 use crate::cube;
 use crate::error::{Error, state};
 use crate::geometry::{self, is_geometric};
+use crate::transaction_snapshot::TransactionSnapshot;
 use crate::vector;
 
 fn invalid(data_type: DataType) -> Error {
@@ -83,16 +83,7 @@ pub fn write(value: &Datum, data_type: DataType, forms: &Forms<'_>, out: &mut Ve
         (Datum::Record(_), other) if range::is_any(other) => {
             range::write_binary(value, data_type, forms, out);
         }
-        (Datum::Record(record), _) => {
-            put_int(record.values.len(), out);
-            // Drivers compare each field's type with the one in `pg_attribute`.
-            let mut domains = forms.catalog.field_domains(data_type.oid).into_iter();
-            for (value, (_, data_type)) in record.values.iter().zip(record.fields.iter()) {
-                let declared = domains.next().flatten().unwrap_or(data_type.oid);
-                out.extend_from_slice(&declared.to_be_bytes());
-                write_sized(value, *data_type, forms, out);
-            }
-        }
+        (Datum::Record(record), _) => write_record(record, data_type, forms, out),
         (Datum::Text(text), oid::BIT | oid::VARBIT) => super::bits::write_binary(text, out),
         (Datum::Text(_), _) => super::text_form::output(value, data_type, forms, out),
     }
@@ -113,6 +104,17 @@ pub fn write_sized(value: &Datum, data_type: DataType, forms: &Forms<'_>, out: &
     write(value, data_type, forms, out);
     let length = i32::try_from(out.len() - start - 4).unwrap_or(i32::MAX);
     out[start..start + 4].copy_from_slice(&length.to_be_bytes());
+}
+
+fn write_record(record: &Record, data_type: DataType, forms: &Forms<'_>, out: &mut Vec<u8>) {
+    put_int(record.values.len(), out);
+    // Drivers compare each field's type with the one in `pg_attribute`.
+    let mut domains = forms.catalog.field_domains(data_type.oid).into_iter();
+    for (value, (_, data_type)) in record.values.iter().zip(record.fields.iter()) {
+        let declared = domains.next().flatten().unwrap_or(data_type.oid);
+        out.extend_from_slice(&declared.to_be_bytes());
+        write_sized(value, *data_type, forms, out);
+    }
 }
 
 fn write_array(array: &Array, modifier: i32, forms: &Forms<'_>, out: &mut Vec<u8>) {

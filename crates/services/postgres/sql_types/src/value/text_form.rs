@@ -18,10 +18,10 @@ use super::network;
 use super::numeric::Numeric;
 use super::range;
 use super::time_zone::Zone;
-use super::transaction_snapshot::TransactionSnapshot;
 use super::type_catalog::{RoleNames, TypeCatalog};
 use super::zoned_time::ZonedTime;
 use crate::error::{Error, state};
+use crate::transaction_snapshot::TransactionSnapshot;
 use crate::work::check_written;
 use crate::{geometry, ltree, vector};
 

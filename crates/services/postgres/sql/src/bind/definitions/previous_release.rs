@@ -11,8 +11,7 @@ use sql_types::error::{Error, state};
 use super::Site;
 use crate::bind::Binder;
 use crate::bind::function_call::json_function;
-use crate::context::Context;
-use crate::ddl::require_level;
+use crate::context::{Context, require_level};
 use crate::outcome::Result;
 
 /// From this level on, all nodes read the whole grammar.

@@ -13,7 +13,7 @@ use crate::bind::Binder;
 use crate::bind::scope::ScopeColumn;
 use crate::catalog::extensions::STATEMENTS;
 use crate::catalog::system::{self, SystemRelation};
-use crate::large_objects::{self, view_behind};
+use crate::context::large_objects::{self, view_behind};
 use crate::outcome::{Result, refuse};
 use crate::plan::{Expr, Node};
 

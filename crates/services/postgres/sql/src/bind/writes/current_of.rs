@@ -16,10 +16,10 @@ use crate::bind::query::Bound;
 use crate::bind::row_locks::Keys;
 use crate::bind::system_columns::ROW_KEY;
 use crate::context::Context;
+use crate::context::cursor_position::Position;
 use crate::functions::{Body, Function};
 use crate::outcome::{Result, refuse};
 use crate::plan::{Call, Expr, OutputColumn, Signature};
-use crate::plpgsql::cursors::Position;
 
 /// Takes the name of a cursor, a table, and the position of a loop or NULL. No query can call it.
 static CURRENT_KEY: Function =

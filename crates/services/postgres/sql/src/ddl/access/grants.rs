@@ -11,7 +11,7 @@ use crate::access::{
 use crate::bind::column_of;
 use crate::catalog::{Catalog, Relation};
 use crate::context::Context;
-use crate::large_objects::{LargeObject, Purpose};
+use crate::context::large_objects::{LargeObject, Purpose};
 use crate::outcome::{Result, refuse};
 use crate::settings::PostgresVersion;
 

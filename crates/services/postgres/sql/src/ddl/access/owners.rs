@@ -10,9 +10,9 @@ use super::{enroll, existing_role, name_of, new_owner, resolve, roles_in, skip_o
 use crate::access::{Access, ObjectKind, Principal, Privileges, Roles, Securable, denied};
 use crate::catalog::{Catalog, PG_CATALOG, Relation};
 use crate::context::Context;
+use crate::context::large_objects::LargeObject;
+use crate::context::large_objects::owners::change_all as change_large_objects;
 use crate::ddl::{drops, is_index, skipping};
-use crate::large_objects::LargeObject;
-use crate::large_objects::owners::change_all as change_large_objects;
 use crate::outcome::{Fail, Result, refuse};
 
 pub(super) fn alter(

@@ -10,7 +10,7 @@ use crate::catalog::Relation;
 use crate::catalog::databases::Databases;
 use crate::catalog::{self, Catalog, root_key};
 use crate::context::Context;
-use crate::large_objects::owners;
+use crate::context::large_objects::owners;
 use crate::outcome::Result;
 
 /// Uses that an error names.

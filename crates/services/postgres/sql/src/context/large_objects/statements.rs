@@ -8,7 +8,7 @@ use sql_types::value::datum::{Datum, Row};
 use crate::bind;
 use crate::catalog::{Catalog, PG_CATALOG, Relation};
 use crate::command::Command;
-use crate::context::{Context, Run, StatementKind};
+use crate::context::{Context, Run, StatementKind, require_level};
 use crate::ddl;
 use crate::outcome::Result;
 use crate::plpgsql::run_for_rows;
@@ -96,7 +96,7 @@ pub(super) fn has_tables(context: &mut Context) -> Result<bool> {
 }
 
 pub(super) fn create_tables(context: &mut Context) -> Result<()> {
-    ddl::require_level(context, LARGE_OBJECTS_LEVEL, "a large object")?;
+    require_level(context, LARGE_OBJECTS_LEVEL, "a large object")?;
     context.inner_statement(StatementKind::Write, |context| {
         // Another transaction may have come first.
         if has_tables(context)? {

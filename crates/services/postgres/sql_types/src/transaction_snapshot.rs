@@ -4,7 +4,7 @@
 
 use bytes::Buf;
 
-use super::datum::Datum;
+use crate::value::datum::Datum;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TransactionSnapshot {
