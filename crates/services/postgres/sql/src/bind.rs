@@ -169,7 +169,7 @@ pub(crate) fn plan(
         plan_by(Binder { as_of, ..Binder::new(context, parameters) }, command)
     };
     let (plan, resolved) = context.resolving(bind);
-    Ok(Plan { resolved, ..plan? })
+    Ok(Plan { resolved, is_of_past: as_of.is_some(), ..plan? })
 }
 
 /// Plans a statement of a program.
@@ -208,6 +208,7 @@ fn plan_by(binder: Binder<'_>, command: &Command) -> Result<Plan> {
         });
     }
     Ok(Plan {
+        is_of_past: false,
         parameters: binder.parameters,
         columns,
         keyed_tables: binder.keyed_tables,

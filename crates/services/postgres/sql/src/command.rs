@@ -58,7 +58,7 @@ pub struct CopyStep {
 }
 
 impl Command {
-    /// The `AS OF SYSTEM TIME` of a query, or of the one that COPY sends.
+    /// The `AS OF SYSTEM TIME` of a query, or of the one in COPY or EXPLAIN.
     pub(crate) fn as_of(&self) -> Option<&sql_syntax::tree::Expr> {
         use sql_syntax::session::{CopySource, SessionStatement};
         match self {
@@ -66,6 +66,10 @@ impl Command {
             Command::Session(SessionStatement::Copy(copy)) => match &copy.source {
                 CopySource::Query(query) => query.as_of(),
                 CopySource::Table { .. } => None,
+            },
+            Command::Session(SessionStatement::Explain(explain)) => match &explain.statement {
+                Statement::Query(query) => query.as_of(),
+                _ => None,
             },
             _ => None,
         }

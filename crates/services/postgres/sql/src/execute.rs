@@ -157,6 +157,10 @@ pub(crate) fn start_as(plan: &Plan, kind: &PlanKind, context: &mut Context) -> R
         PlanKind::Merge(merge) => Some(merge.table.oid),
         PlanKind::Query { .. } | PlanKind::Insert(_) | PlanKind::Call(_) => None,
     };
+    if plan.is_of_past && !context.transaction.obeys_query_time {
+        let message = "EXECUTE cannot run a query with AS OF SYSTEM TIME";
+        return refuse(state::FEATURE_NOT_SUPPORTED, message);
+    }
     context.check_past(&plan.resolved)?;
     crate::ddl::lock_referring(context, &plan.resolved, changed)?;
     context.statement.run.resolved = Some(plan.resolved.clone());

@@ -71,6 +71,8 @@ pub(crate) struct Plan {
     pub(crate) resolved: Arc<[u32]>,
     /// Functions of users write, perhaps to tables that are being read.
     pub(crate) calls_programs: bool,
+    /// It has AS OF SYSTEM TIME.
+    pub(crate) is_of_past: bool,
     /// As it is bound.
     pub(crate) kind: Box<PlanKind>,
     /// What the planner has made of it for earlier runs.

@@ -61,6 +61,23 @@ fn a_transaction_of_the_past_is_read_only() {
 }
 
 #[test]
+fn a_statement_around_the_query_obeys_its_time_or_fails() {
+    let server = Server::start();
+    let client = &mut server.log_in();
+    client.query(TABLE);
+    let then = clause(client);
+    client.query("delete from prices");
+    let query = format!("select id from prices join prices other using (id) {then}");
+    assert_eq!(last(client, &query), "SELECT 2");
+    assert!(client.query(&format!("explain analyze {query}"))[0].contains("actual rows=2"));
+    client.query(&format!("prepare old as {query}"));
+    for statement in ["execute old", "explain analyze execute old"] {
+        assert_eq!(last(client, statement), "error 0A000");
+    }
+    assert_eq!(total(client, "as of system time now()::date"), "error 0A000");
+}
+
+#[test]
 fn a_temporary_table_undoes_an_update() {
     let server = Server::start();
     let client = &mut server.log_in();

@@ -70,6 +70,8 @@ pub(crate) struct TransactionState {
     pub(crate) id: Option<Result<TransactionId, Box<Error>>>,
     /// Set if it reads its tables as of an earlier time.
     pub(crate) past: Option<Arc<super::past::Past>>,
+    /// The session has read the AS OF SYSTEM TIME of its last statement.
+    pub(crate) obeys_query_time: bool,
     /// Others may import one of its snapshots.
     pub(crate) has_exported: bool,
     /// The host has staged its bulk.

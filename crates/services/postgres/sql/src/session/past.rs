@@ -8,7 +8,7 @@ use sql_syntax::tree::{Expr, ExprKind, Literal, Special};
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::{DataType, oid};
 use sql_types::value::datum::Datum;
-use sql_types::value::text_form::input;
+use sql_types::value::text_form::{input, to_text};
 
 use super::Session;
 use crate::outcome::{Result, refuse};
@@ -22,6 +22,9 @@ const FOLLOWER_LAG_MICROS: i128 = 2_000_000;
 /// A time may be so much later than this node's clock, since another node may have told it.
 const CLOCK_ERROR_MICROS: i128 = 500_000;
 
+/// The values of a statement's parameters, and their types.
+type Parameters<'a> = (&'a [Datum], &'a [DataType]);
+
 /// In microseconds.
 enum Time {
     Instant(i128),
@@ -30,7 +33,11 @@ enum Time {
 
 impl Session {
     /// For a query with the clause. It is a transaction of its own, or repeats that one's time.
-    pub(super) fn begin_past_query(&mut self, time: &Expr, parameters: &[Datum]) -> Result<()> {
+    pub(super) fn begin_past_query(
+        &mut self,
+        time: &Expr,
+        parameters: Parameters<'_>,
+    ) -> Result<()> {
         let wall_ms = self.wall_ms_of(time, parameters)?;
         if self.context.past_wall_ms() == Some(wall_ms) {
             return Ok(());
@@ -51,7 +58,7 @@ impl Session {
             let message = "AS OF SYSTEM TIME must be set before any query";
             return refuse(state::ACTIVE_TRANSACTION, message);
         }
-        let wall_ms = self.wall_ms_of(time, &[])?;
+        let wall_ms = self.wall_ms_of(time, (&[], &[]))?;
         self.begin_past(wall_ms)
     }
 
@@ -88,7 +95,7 @@ impl Session {
         Ok(())
     }
 
-    fn wall_ms_of(&self, time: &Expr, parameters: &[Datum]) -> Result<u64> {
+    fn wall_ms_of(&self, time: &Expr, parameters: Parameters<'_>) -> Result<u64> {
         let now = i128::from(self.context.transaction.start);
         let micros = match self.time_of(time, parameters)? {
             Time::Instant(micros) => micros,
@@ -101,7 +108,7 @@ impl Session {
         Ok(u64::try_from((micros + EPOCH) / 1000).unwrap_or(0))
     }
 
-    fn time_of(&self, time: &Expr, parameters: &[Datum]) -> Result<Time> {
+    fn time_of(&self, time: &Expr, parameters: Parameters<'_>) -> Result<Time> {
         let now = i128::from(self.context.transaction.start);
         let unknown = || {
             let message = "AS OF SYSTEM TIME takes a timestamp, a negative interval, now() with an \
@@ -111,14 +118,25 @@ impl Session {
         match &time.kind {
             ExprKind::Literal(Literal::String(text)) => self.time_in(text),
             ExprKind::Parameter(number) => {
-                match (*number as usize).checked_sub(1).and_then(|place| parameters.get(place)) {
-                    Some(Datum::Text(text)) => self.time_in(text),
-                    Some(Datum::Int(micros)) => Ok(Time::Instant(i128::from(*micros))),
-                    Some(Datum::Interval(interval)) => Ok(Time::Interval(interval.length())),
+                let at = (*number as usize).wrapping_sub(1);
+                match (parameters.0.get(at), parameters.1.get(at)) {
+                    (Some(Datum::Interval(interval)), _) => Ok(Time::Interval(interval.length())),
+                    (Some(Datum::Text(text)), _) => self.time_in(text),
+                    (Some(Datum::Int(micros)), Some(kind)) if kind.oid == oid::TIMESTAMPTZ => {
+                        Ok(Time::Instant(i128::from(*micros)))
+                    }
+                    // A time without a zone is one in the session's.
+                    (Some(value @ Datum::Int(_)), Some(kind)) => {
+                        self.time_in(&to_text(value, *kind, &self.context.forms()))
+                    }
                     _ => unknown(),
                 }
             }
-            ExprKind::Cast { value, .. } => self.time_of(value, parameters),
+            ExprKind::Cast { value, .. }
+                if matches!(value.kind, ExprKind::Literal(_) | ExprKind::Parameter(_)) =>
+            {
+                self.time_of(value, parameters)
+            }
             ExprKind::Special { function: Special::CurrentTimestamp(_), .. } => {
                 Ok(Time::Instant(now))
             }

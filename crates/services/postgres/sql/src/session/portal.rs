@@ -312,9 +312,11 @@ impl Session {
                 self.context.provide_snapshot(snapshot);
             }
         }
-        if let Some(time) = portal.statement.command.as_of() {
-            self.begin_past_query(time, &portal.parameters)?;
+        let time = portal.statement.command.as_of();
+        if let Some(time) = time {
+            self.begin_past_query(time, (&portal.parameters, portal.statement.parameter_types()))?;
         }
+        self.context.transaction.obeys_query_time = time.is_some();
         self.context.require_wide_in_place()?;
         match portal.procedure.as_ref().filter(|run| run.has_ended_transaction()) {
             Some(run) => {

@@ -67,7 +67,8 @@ impl Parser<'_> {
             return Ok(JoinCondition::On(self.expression()?));
         }
         let columns = self.enclosed_list(Self::ident)?;
-        Ok(JoinCondition::Using { columns, alias: self.after("as", Self::ident)? })
+        let alias = if self.at_as_of() { None } else { self.after("as", Self::ident)? };
+        Ok(JoinCondition::Using { columns, alias })
     }
 
     fn single_table(&mut self) -> Result<FromItem> {
