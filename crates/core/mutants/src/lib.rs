@@ -401,6 +401,8 @@ pub enum Bug {
     PartitionCutShort,
     /// A transaction commits although the row of its id was deleted.
     EndedIdCommits,
+    /// A writer passes the rows that a prepared SQL transaction has pledged.
+    WriterPassesPledge,
     /// A merge of spilled writes forgets which were rolled back.
     DeadWritesMerged,
     /// A concurrent index build does not rely on the rows that it reads.
@@ -483,7 +485,7 @@ impl Bug {
     ];
 
     /// Those that a simulation catches.
-    pub const ALL: [Bug; 151] = [
+    pub const ALL: [Bug; 152] = [
         Bug::VoteBeforeSync,
         Bug::StaleWriteCounts,
         Bug::LeaseFromReply,
@@ -635,6 +637,7 @@ impl Bug {
         Bug::IndexBeforeGrant,
         Bug::ClaimsForgotten,
         Bug::EndedIdCommits,
+        Bug::WriterPassesPledge,
     ];
 }
 

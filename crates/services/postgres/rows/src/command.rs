@@ -4,11 +4,12 @@
 use crate::commit::{Commit, Holder, Parts, Read, Staged, Timestamp, Write};
 use crate::fence::RepairCommand;
 use crate::limits::{
-    ASIDE_LEVEL, INGESTION_LEVEL, LEVEL_4_STORAGE, LOCK_MARKS_LEVEL, PIECES_LEVEL, REPAIR_LEVEL,
-    STAGES_LEVEL, STAMPS_LEVEL,
+    ASIDE_LEVEL, INGESTION_LEVEL, LEVEL_4_STORAGE, LOCK_MARKS_LEVEL, PIECES_LEVEL, PLEDGES_LEVEL,
+    REPAIR_LEVEL, STAGES_LEVEL, STAMPS_LEVEL,
 };
 use crate::lock_mark::is_lock_mark;
 use crate::piece::is_piece;
+use crate::pledges::{PledgeName, is_pledge};
 use crate::reservations::Reservation;
 use crate::shards::shard_command::ShardCommand;
 use crate::span::Span;
@@ -120,6 +121,8 @@ pub enum Outcome {
     Ahead(Timestamp),
     /// The block of stamps begins here.
     Stamps(Timestamp),
+    /// A prepared SQL transaction has pledged some of these rows. Nothing was written.
+    Pledged(GroupId, PledgeName),
 }
 
 const COMMITTED: u8 = 1;
@@ -136,6 +139,7 @@ const STAGED: u8 = 11;
 const CROWDED: u8 = 12;
 const AHEAD: u8 = 13;
 const STAMPS: u8 = 14;
+const PLEDGED: u8 = 15;
 
 const HAS_PARTS: u8 = 1;
 const HAS_STAGE: u8 = 2;
@@ -185,6 +189,11 @@ impl Outcome {
                 out.put_u8(STAMPS);
                 out.put_u64(start.0);
             }
+            Outcome::Pledged(group, name) => {
+                out.put_u8(PLEDGED);
+                out.put_u32(group.0);
+                out.put_slice(&name.0);
+            }
         }
         out.freeze()
     }
@@ -218,6 +227,7 @@ impl Outcome {
             CROWDED => Outcome::Crowded,
             AHEAD => Outcome::Ahead(Timestamp(get_u64(input)?)),
             STAMPS => Outcome::Stamps(Timestamp(get_u64(input)?)),
+            PLEDGED => Outcome::Pledged(GroupId(get_u32(input)?), PledgeName::decode(input)?),
             _ => return Err(DecodeError("its answer is unknown")),
         };
         if bytes.is_empty() { Ok(outcome) } else { Err(DecodeError("bytes follow its end")) }
@@ -303,6 +313,23 @@ pub(crate) fn put_writes(out: &mut BytesMut, writes: &[Write]) {
         put_bytes(out, &write.key);
         write.value.iter().for_each(|value| put_bytes(out, value));
     });
+}
+
+/// Writes as the value of a row.
+#[must_use]
+pub fn encode_writes(writes: &[Write]) -> Bytes {
+    let mut out = BytesMut::new();
+    put_writes(&mut out, writes);
+    out.freeze()
+}
+
+/// Reads what [`encode_writes`] has written.
+///
+/// # Errors
+/// The value is damaged.
+pub fn decode_writes(mut value: Bytes) -> Result<Vec<Write>, DecodeError> {
+    let writes = get_writes(&mut value)?;
+    if value.is_empty() { Ok(writes) } else { Err(DecodeError("bytes follow its end")) }
 }
 
 impl Command {
@@ -504,12 +531,13 @@ impl Proposable for Command {
     }
 }
 
-/// See [`LEVEL_4_STORAGE`], [`PIECES_LEVEL`] and [`LOCK_MARKS_LEVEL`].
+/// See [`LEVEL_4_STORAGE`], [`PIECES_LEVEL`], [`PLEDGES_LEVEL`] and [`LOCK_MARKS_LEVEL`].
 fn level_of(writes: &[Write]) -> u32 {
     let mark = LEVEL_4_STORAGE.to_be_bytes();
     let level = |write: &Write| match write.key.starts_with(&mark) {
         true => 4,
         false if is_lock_mark(&write.key) => LOCK_MARKS_LEVEL,
+        false if is_pledge(&write.key) => PLEDGES_LEVEL,
         false if is_piece(&write.key) => PIECES_LEVEL,
         false => 3,
     };
@@ -560,6 +588,7 @@ mod tests {
             Outcome::Crowded,
             Outcome::Ahead(at),
             Outcome::Stamps(at),
+            Outcome::Pledged(decided_in, PledgeName::new(5, 9)),
         ];
         for answer in answers {
             let bytes = answer.encode();

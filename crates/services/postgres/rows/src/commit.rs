@@ -5,6 +5,7 @@ use crate::limits::{
     ABANDONED_STORAGES, BOOKKEEPING_STORAGES, DATABASE_PREFIX, FIXED_STORAGES, SEQUENCE_STORAGE,
     SHARED_STORAGES, STORAGE_BYTES,
 };
+use crate::pledges::is_pledge;
 use bytes::Bytes;
 use clocks::GroupId;
 
@@ -91,7 +92,10 @@ impl Commit {
             BOOKKEEPING_STORAGES.iter().any(|storage| write.key.starts_with(&storage.to_be_bytes()))
                 || write.key.starts_with(&DATABASE_PREFIX)
         };
+        // The end of a prepared transaction frees its payload, and must not fail.
+        let ends_pledge = |write: &Write| write.value.is_none() && is_pledge(&write.key);
         puts().all(is_bookkeeping)
+            || self.writes.iter().any(ends_pledge)
             || matches!(&self.writes[..], [only] if is_shared(&only.key))
             || (puts().all(is_fixed) && puts().any(abandons))
     }

@@ -38,6 +38,7 @@ mod lock_mark;
 mod main_record;
 mod packed_rows;
 mod piece;
+mod pledges;
 mod reader;
 mod refounding;
 mod replaced_versions;
@@ -56,7 +57,8 @@ mod two_phase;
 mod version;
 pub mod wanted;
 
-pub use command::{Command, Outcome};
+pub use clocks::GroupId;
+pub use command::{Command, Outcome, decode_writes, encode_writes};
 pub use commit::{
     Commit, Holder, Parts, Read, Staged, Timestamp, Write, is_movable, is_shared, is_table_row,
 };
@@ -67,6 +69,7 @@ pub use garbage::holds::RETENTION_HOLDER;
 pub use lock_mark::{LockMark, is_lock_mark};
 pub use packed_rows::PackedRows;
 pub use piece::{PIECE_KEY_BYTES, PieceName, is_piece, piece_key, row_of_piece};
+pub use pledges::{PLEDGE_STORAGE, Pledge, PledgeName, is_pledge};
 pub use reader::{Committed, Direction, ReadError, Reader, Row};
 pub use refounding::{LostTail, Refounding, agree, lost_tails, refounding};
 pub use reservations::Reservation;

@@ -53,6 +53,11 @@ impl LockMark {
         Read { span: Span::of_key(self.key(row)), since }
     }
 
+    /// Whether the mark with this key is that of a row's own lock, and not that of its keys.
+    pub(crate) fn is_of_whole_row(mark: &[u8]) -> bool {
+        stem(mark).last().is_some_and(|kind| *kind <= LockMark::RowExclusive as u8)
+    }
+
     fn key(self, row: &[u8]) -> Vec<u8> {
         // One more byte for the end of its span.
         let mut key = Vec::with_capacity(row.len() + MARK_KEY_BYTES + 1);

@@ -3,6 +3,7 @@
 use crate::command::{get_list, put_list};
 use crate::commit::Timestamp;
 use crate::fence::RepairState;
+use crate::pledges::PledgeName;
 use crate::stamps::Stamps;
 use bytes::{BufMut, Bytes, BytesMut};
 use clocks::GroupId;
@@ -39,6 +40,8 @@ pub(crate) struct MainRecord {
     pub(crate) aside_until: Timestamp,
     /// The wall time of the last mark, in milliseconds. Stored only if there is one.
     pub(crate) marked_ms: u64,
+    /// The pledges that it has. `None` until it has had one.
+    pub(crate) pledges: Option<Vec<PledgeName>>,
 }
 
 impl MainRecord {
@@ -69,6 +72,9 @@ impl MainRecord {
             },
             aside_until: Timestamp(if input.is_empty() { 0 } else { get_u64(input)? }),
             marked_ms: if input.is_empty() { 0 } else { get_u64(input)? },
+            pledges: (!input.is_empty())
+                .then(|| get_list(input, PledgeName::decode))
+                .transpose()?,
         };
         if record.is_empty() { Ok(main) } else { Err(DecodeError("a main record is too long")) }
     }
@@ -85,7 +91,8 @@ impl MainRecord {
         put_count(&mut out, self.groups.len());
         self.groups.iter().for_each(|group| out.put_u32(group.0));
         put_timestamps(&mut out, &self.forgotten);
-        let has_aside = self.aside_until > Timestamp(0) || self.marked_ms > 0;
+        let has_marks = self.marked_ms > 0 || self.pledges.is_some();
+        let has_aside = self.aside_until > Timestamp(0) || has_marks;
         let has_stamps = self.stamps != Stamps::default() || has_aside;
         if !self.stages.is_empty() || !self.repair.is_empty() || has_stamps {
             put_list(&mut out, &self.stages, |out, transaction| out.put_u128(*transaction));
@@ -100,8 +107,11 @@ impl MainRecord {
         if has_aside {
             out.put_u64(self.aside_until.0);
         }
-        if self.marked_ms > 0 {
+        if has_marks {
             out.put_u64(self.marked_ms);
+        }
+        if let Some(names) = &self.pledges {
+            put_list(&mut out, names, |out, name| out.put_slice(&name.0));
         }
         out.freeze()
     }

@@ -7,6 +7,7 @@ use crate::key_layout::{self, ASIDE, DECISIONS, HELD_ROWS, NOW, PIECES};
 use crate::limits::{KEY_BYTES_MAX, SHARED_STORAGES};
 use crate::lock_mark::is_lock_mark;
 use crate::main_record::MainRecord;
+use crate::pledges::Pledges;
 use crate::row_counts::RowCount;
 use crate::shards::shard_table::ShardTable;
 use crate::span::Span;
@@ -70,6 +71,7 @@ pub struct Reader {
     pub(crate) view: StateView,
     pub(crate) main: MainRecord,
     stages: OnceLock<Stages>,
+    pub(crate) pledges: OnceLock<Pledges>,
 }
 
 impl Reader {
@@ -88,7 +90,7 @@ impl Reader {
     pub fn of(view: StateView) -> Result<Reader, StoreFailure> {
         let main = MainRecord::decode(view.own_record().clone());
         let main = main.map_err(|_| view.corrupt("the main record of its rows"))?;
-        Ok(Reader { view, main, stages: OnceLock::new() })
+        Ok(Reader { view, main, stages: OnceLock::new(), pledges: OnceLock::new() })
     }
 
     pub(crate) fn has_stages(&self) -> bool {

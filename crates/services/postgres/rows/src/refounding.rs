@@ -344,6 +344,7 @@ impl RowMachine {
         let value = |version: &Version| version.value.as_ref().map(Bytes::len);
         let restored = before.clone().map(Version::decode).transpose().map_err(corrupt)?;
         self.counts.change(&change.key, value(&newest), restored.as_ref().and_then(value));
+        self.follow_pledge(&change.key, restored.as_ref().and_then(|it| it.value.as_ref()));
         match before {
             Some(before) => {
                 batch.overlay.delete(past);

@@ -3,6 +3,7 @@
 use crate::key_layout::{self, COUNTS};
 use crate::limits::{PIECES_LEVEL, STORAGE_BYTES};
 use crate::piece::is_piece;
+use crate::pledges::is_pledge;
 use bytes::{BufMut, Bytes, BytesMut};
 use std::collections::BTreeMap;
 use store::codec::get_u64;
@@ -58,6 +59,10 @@ impl RowCounts {
 
     /// Notes that `before` was replaced by `after`: the sizes of the values, if there are any.
     pub(crate) fn change(&mut self, key: &[u8], before: Option<usize>, after: Option<usize>) {
+        // A move copies pledges, and brings no count of them.
+        if is_pledge(key) {
+            return;
+        }
         let count = self.0.entry(storage_of(key)).or_default();
         let size = |value: usize| (key.len() + value) as u64;
         let rows = u64::from(!is_piece(key));

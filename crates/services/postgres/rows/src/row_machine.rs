@@ -18,6 +18,7 @@ use crate::limits::{
 };
 use crate::lock_mark::is_lock_mark;
 use crate::main_record::MainRecord;
+use crate::pledges::{PledgeStep, Pledges, is_pledge};
 use crate::refounding::Refounding;
 use crate::reservations::Reservations;
 use crate::row_counts::{RowCounts, storage_of};
@@ -86,6 +87,7 @@ impl MachineKind for RowKind {
         Ok(Box::new(RowMachine {
             recent: RecentChanges::from(main.clock),
             stages,
+            pledges: Pledges::open(view, main.pledges.as_deref().unwrap_or_default())?,
             main,
             counts: RowCounts::open(view)?,
             held: HeldTransactions::open(view)?,
@@ -155,6 +157,7 @@ pub(crate) struct RowMachine {
     pub(crate) shards: ShardTable,
     pub(crate) reservations: Reservations,
     pub(crate) stages: Stages,
+    pub(crate) pledges: Pledges,
     pub(crate) holds: Holds,
     /// The clock that the leader's side was told last.
     told: Option<Timestamp>,
@@ -260,9 +263,6 @@ impl RowMachine {
     ) -> Result<Result<Vec<Vec<Write>>, Outcome>, Stop> {
         let Commit { reads, writes, parts, stage } = commit;
         let number = parts.map(|parts| parts.transaction);
-        if reads.iter().any(|Read { since, .. }| *since < self.main.horizon) {
-            return Ok(Err(Outcome::TooOld));
-        }
         let mut lists = vec![writes];
         let mut used = Vec::new();
         if let Some(Parts { transaction, count }) = parts {
@@ -280,6 +280,13 @@ impl RowMachine {
             }
         }
         let writes = || lists.iter().flatten();
+        let step = PledgeStep::of(writes())?;
+        let unclaimed = || reads.iter().filter(|read| !read.is_claim()).cloned().collect();
+        let unclaimed: Option<Vec<Read>> = step.is_some().then(unclaimed);
+        let checked = unclaimed.as_deref().unwrap_or(&reads);
+        if checked.iter().any(|Read { since, .. }| *since < self.main.horizon) {
+            return Ok(Err(Outcome::TooOld));
+        }
         if writes().any(|write| write.key.len() > KEY_BYTES_MAX) {
             return Ok(Err(Outcome::KeyTooLong));
         }
@@ -287,22 +294,27 @@ impl RowMachine {
             return Ok(Err(Outcome::Elsewhere));
         }
         let has_stages = !self.stages.is_empty();
-        if has_conflict(batch, &self.recent, self.main.aside_until, &reads)?
-            || (has_stages && is_among_layers(Blocks::of_batch(batch), &self.stages, &reads)?)
+        if has_conflict(batch, &self.recent, self.main.aside_until, checked)?
+            || (has_stages && is_among_layers(Blocks::of_batch(batch), &self.stages, checked)?)
         {
             return Ok(Err(Outcome::Changed));
         }
         if let Some(holder) = self.held.meets(&reads, writes()) {
             return Ok(Err(Outcome::Held(holder)));
         }
-        if let Some(other) = self.reservations.meets(writes(), number) {
+        if let Some(refused) = self.meets_pledge(batch.layout.group, step.as_ref(), writes()) {
+            return Ok(Err(refused));
+        }
+        // The holder of a reservation may wait for the pledge.
+        let ends_pledge = matches!(step, Some(PledgeStep::End));
+        if let Some(other) = self.reservations.meets(writes(), number).filter(|_| !ends_pledge) {
             return Ok(Err(self.reserved_by(batch, other)));
         }
         if has_stages && let Some(refused) = self.meets_stage(batch, stage, &reads, writes())? {
             return Ok(Err(refused));
         }
         if let Some(stage) = stage
-            && let Some(refused) = self.check_stage(batch, stage, number)?
+            && let Some(refused) = self.check_stage(batch, stage, number, step.as_ref())?
         {
             return Ok(Err(refused));
         }
@@ -324,7 +336,7 @@ impl RowMachine {
         reads.iter().all(|read| is_shared(&read.span.start) || self.shards.has(&read.span))
             && writes.all(|write| match is_shared(&write.key) {
                 true => is_whole,
-                false => self.shards.has(&Span::key(&write.key)),
+                false => is_pledge(&write.key) || self.shards.has(&Span::key(&write.key)),
             })
     }
 
@@ -388,6 +400,7 @@ impl RowMachine {
         if is_shared(&key) {
             self.main.shared = self.main.shared.max(at);
         }
+        self.follow_pledge(&key, value.as_ref());
         batch.hash.note("row", &key);
         batch.hash.absorb_bytes(value.as_deref().unwrap_or_default());
         batch.bytes += key.len() + value.as_ref().map_or(0, Bytes::len);

@@ -26,6 +26,7 @@ use crate::conflict_check::RecentChanges;
 use crate::garbage::collection::Change;
 use crate::key_layout;
 use crate::limits::{self, FIXED_STORAGES, GROUPS_MAX, SHARDS_MAX};
+use crate::pledges::is_pledge;
 use crate::row_machine::RowMachine;
 use crate::shards::shard_command::{MovedRow, ShardCommand, StorageCount};
 use crate::shards::shard_table::Place;
@@ -158,7 +159,7 @@ impl RowMachine {
         id: u128,
         rows: Vec<MovedRow>,
     ) -> Result<Outcome, Stop> {
-        if rows.iter().any(|row| !self.expects(&Span::key(&row.key), id)) {
+        if rows.iter().any(|row| !is_pledge(&row.key) && !self.expects(&Span::key(&row.key), id)) {
             return Ok(Outcome::Elsewhere);
         }
         let mut changes: BTreeMap<Timestamp, Vec<Change>> = BTreeMap::new();
@@ -199,6 +200,7 @@ impl RowMachine {
                 newest = Some(Version { replaced_another, is_ingested, ..version });
             }
             if let Some(newest) = newest {
+                self.follow_pledge(&key, newest.value.as_ref());
                 batch.overlay.put(now, newest.encode());
             }
         }

@@ -40,7 +40,7 @@ pub struct StageEntry {
     pub number: u32,
     /// Of two stages that meet, the one with the smaller value goes first.
     pub began: u64,
-    /// Rows that are reserved under this number are its own.
+    /// Rows that are reserved under this number are its own. That of a pledge passes them all.
     pub reserver: u128,
     /// Ascending, and behind those of earlier entries. None is shared.
     pub keys: Vec<StagedKey>,

@@ -8,6 +8,7 @@ use super::newest_versions::NewestVersions;
 use crate::command::Outcome;
 use crate::commit::{Read, Staged, Timestamp, Write};
 use crate::limits::{KEY_BYTES_MAX, STAGES_MAX};
+use crate::pledges::PledgeStep;
 use crate::row_counts::storage_of;
 use crate::row_machine::RowMachine;
 use crate::span::Span;
@@ -144,6 +145,7 @@ impl RowMachine {
             }
         }
         let reserved = self.reservations.meets(written.iter(), Some(reserver));
+        let reserved = reserved.filter(|_| !self.pledges.has_number(reserver));
         Ok(reserved.map(|other| self.reserved_by(batch, other)))
     }
 
@@ -184,6 +186,7 @@ impl RowMachine {
         batch: &Batch,
         Staged { transaction, entries }: Staged,
         reserver: Option<u128>,
+        step: Option<&PledgeStep>,
     ) -> Result<Option<Outcome>, StoreFailure> {
         let Some(head) = self.stages.0.get(&transaction) else { return Ok(Some(Outcome::Aborted)) };
         if let Some(holder) = head.holder() {
@@ -198,6 +201,16 @@ impl RowMachine {
             for span in &held.reads {
                 if writes(span)? {
                     return Ok(Some(Outcome::Held(held.holder)));
+                }
+            }
+        }
+        if matches!(step, Some(PledgeStep::End)) {
+            return Ok(None);
+        }
+        for (name, pledge) in self.pledges.iter().filter(|_| !planted(Bug::WriterPassesPledge)) {
+            for span in pledge.writes.iter().chain(&pledge.reads) {
+                if writes(span)? {
+                    return Ok(Some(Outcome::Pledged(batch.layout.group, name)));
                 }
             }
         }

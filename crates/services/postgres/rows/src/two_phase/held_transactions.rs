@@ -187,6 +187,12 @@ impl HeldTransactions {
         Some(self.all[&holder].holder)
     }
 
+    /// The parts that will write a row of this span.
+    pub(crate) fn writers_of(&self, span: &Span) -> impl Iterator<Item = &Held> + use<'_> {
+        let written = self.written.range(span.start.clone()..span.end.clone());
+        written.map(|(_, transaction)| &self.all[transaction])
+    }
+
     fn holder_of(&self, key: &Bytes) -> Option<u128> {
         let writer = self.written.get(key);
         let holder = writer.or_else(|| self.read_keys.get(key)?.first());

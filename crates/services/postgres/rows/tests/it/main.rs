@@ -10,6 +10,7 @@ mod metered_engine;
 mod moves;
 mod participants;
 mod pieces;
+mod pledges;
 mod refounding;
 mod reservations;
 mod scripts;
