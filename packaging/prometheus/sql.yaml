@@ -39,6 +39,15 @@ groups:
           summary: "a transaction at {{ $labels.instance }} is open for {{ $value | humanizeDuration }}: see pg_stat_activity"
           runbook: docs/operate/troubleshooting.md
 
+      # A prepared transaction keeps its locks until its coordinator or an operator ends it. Coordinators recover within minutes.
+      - alert: QuoratePreparedTransactionForgotten
+        expr: max by (database, gid) (quorate_sql_prepared_transaction_seconds) > 600
+        labels:
+          severity: warning
+        annotations:
+          summary: "transaction {{ $labels.gid }} in database {{ $labels.database }} has been prepared for {{ $value | humanizeDuration }}"
+          runbook: docs/operate/troubleshooting.md
+
       # The outbox delivers within a second, and after an election within a few. An effect that waits for minutes has a
       # receiver without a leader or without space.
       - alert: QuorateEffectsWait

@@ -100,3 +100,19 @@ tests:
             exp_annotations:
               summary: "n1 has dropped outbox messages for workflows: see its log"
               runbook: docs/operate/troubleshooting.md
+
+  - interval: 1m
+    input_series:
+      - series: quorate_sql_prepared_transaction_seconds{instance="n1",database="shop",gid="order-7"}
+        values: 60+60x20
+      - series: quorate_sql_prepared_transaction_seconds{instance="n2",database="shop",gid="order-7"}
+        values: 60+60x20
+    alert_rule_test:
+      - {alertname: QuoratePreparedTransactionForgotten, eval_time: 9m, exp_alerts: []}
+      - alertname: QuoratePreparedTransactionForgotten
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: warning, database: shop, gid: order-7}
+            exp_annotations:
+              summary: "transaction order-7 in database shop has been prepared for 12m 0s"
+              runbook: docs/operate/troubleshooting.md

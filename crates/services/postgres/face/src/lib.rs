@@ -22,6 +22,7 @@ mod limits;
 mod message_reader;
 mod notifications;
 mod outside;
+mod prepared_metrics;
 mod repair;
 mod scratch;
 mod service;

@@ -100,6 +100,7 @@ pub(crate) fn render(node: &NodeHandle, shared: &Shared, text: &mut String) {
         gauge.sample(&[("target", target)], waiting.oldest.as_secs_f64());
     }
     render_failures(node, shared, text);
+    crate::prepared_metrics::render(node, text);
 }
 
 fn render_failures(node: &NodeHandle, shared: &Shared, text: &mut String) {

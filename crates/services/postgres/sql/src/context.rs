@@ -21,6 +21,7 @@ mod narrow;
 mod numbers;
 mod other_changes;
 mod past;
+pub(crate) mod prepared_records;
 mod query_snapshot;
 mod roles;
 mod run;

@@ -227,3 +227,7 @@ pub const UNCOPIED_WRITES: usize = 1_000;
 
 /// The large objects that a transaction can have open.
 pub(crate) const OPEN_LARGE_OBJECTS: usize = 65_536;
+/// Prepared transactions of one database, as `max_prepared_transactions` shows.
+pub(crate) const PREPARED_TRANSACTIONS: usize = 256;
+/// Longest name of one.
+pub(crate) const PREPARED_NAME_BYTES: usize = 199;

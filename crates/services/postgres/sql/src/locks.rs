@@ -5,7 +5,7 @@
 //! delegated to the node, a session first gets it from a leader: see [`LockRequest`].
 
 use bytes::Bytes;
-use sql_rows::Timestamp;
+use sql_rows::{GroupId, LockMark, PledgeName, Timestamp};
 pub use sql_transactions::Attempt;
 pub(crate) use sql_transactions::GrantTime;
 use sql_transactions::{LockMode, WaitPolicy, WantedLock};
@@ -66,6 +66,21 @@ pub trait Locks: Send + Sync {
 
     /// Frees these locks, once the owner's transaction has ended.
     fn unlock(&self, owner: Owner, keys: &[Bytes]);
+
+    /// Whether it is worth asking for [pledges](Locks::pledge_on).
+    fn knows_pledges(&self) -> bool {
+        false
+    }
+
+    /// The pledge of a prepared transaction that excludes this lock of a row or definition.
+    fn pledge_on(&self, _key: &Bytes, _lock: LockMark) -> Option<(GroupId, PledgeName)> {
+        None
+    }
+
+    /// How many prepared transactions the session's database has, about.
+    fn prepared_transactions(&self) -> usize {
+        0
+    }
 
     /// Whether all nodes can know a lock. Then the session asks with
     /// [`Need::ClusterLocks`](crate::Need::ClusterLocks) before it takes one that its client wants.

@@ -19,6 +19,7 @@ mod past;
 pub(crate) mod plan_cache;
 pub(crate) mod portal;
 pub(crate) mod prepared;
+mod prepared_transactions;
 mod procedure_run;
 pub(crate) mod program_changes;
 mod shapes;

@@ -18,6 +18,7 @@ mod locks;
 mod object_descriptions;
 mod object_names;
 mod partitions;
+mod prepared_transactions;
 mod relations;
 mod reuse;
 pub(crate) mod search;
@@ -197,6 +198,7 @@ fn rows(
         "pg_stat_activity" => activity::sessions(context, &mut table)?,
         "pg_stat_ssl" => activity::encryption(context, &mut table)?,
         "pg_locks" => locks::rows(context, &catalog, &mut table)?,
+        "pg_prepared_xacts" => prepared_transactions::rows(context, &mut table)?,
         "pg_timezone_names" => server::time_zones(context, &mut table),
         "pg_timezone_abbrevs" => server::abbreviations(context, &mut table),
         "pg_available_extension_versions" => server::extension_versions(context, &mut table),

@@ -145,8 +145,7 @@ fn prepare(parser: &mut Parser<'_>) -> Result<SessionStatement> {
     parser.advance();
     let name = parser.ident()?;
     if name.value == "transaction" && parser.at_string() {
-        parser.advance();
-        return Ok(SessionStatement::Unsupported("PREPARE TRANSACTION"));
+        return Ok(SessionStatement::Transaction(TransactionStatement::Prepare(parser.string()?)));
     }
     let types = if parser.at("(") { parser.enclosed_list(Parser::type_name)? } else { Vec::new() };
     parser.expect("as")?;

@@ -15,6 +15,7 @@ mod large_commits;
 mod needs;
 mod past;
 mod placement;
+mod prepared;
 mod sequences;
 mod transaction_ids;
 mod waits;

@@ -9,7 +9,7 @@ use crate::limits::LOCK_WAIT;
 use bytes::Bytes;
 use clocks::{GroupId, Term};
 use sql::{Attempt, Locks, Owner, Strength};
-use sql_rows::Timestamp;
+use sql_rows::{LockMark, PledgeName, Timestamp};
 use sql_transactions::{
     Grant, LockMode, LockName, LockTable, OwnDelegations, Recall, RecentHolders, Scope, SessionLock,
 };
@@ -370,6 +370,19 @@ impl Locks for SessionLocks {
     /// The transaction that held the lock before has been applied here.
     fn is_written_after(&self, key: &Bytes, seen: Timestamp) -> bool {
         self.tables.is_written_after(&*self.host, self.database.get().map(Arc::as_ref), key, seen)
+    }
+
+    fn knows_pledges(&self) -> bool {
+        self.tables.knows_pledges()
+    }
+
+    fn pledge_on(&self, key: &Bytes, lock: LockMark) -> Option<(GroupId, PledgeName)> {
+        self.tables.pledge_on(&*self.host, self.database.get()?.number(), key, lock)
+    }
+
+    fn prepared_transactions(&self) -> usize {
+        let database = self.database.get();
+        database.map_or(0, |it| self.tables.prepared_transactions(&*self.host, it.number()))
     }
 
     fn note_commit(&self, locks: &mut dyn Iterator<Item = (&Bytes, Strength)>, at: Timestamp) {

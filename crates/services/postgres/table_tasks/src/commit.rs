@@ -19,7 +19,7 @@ use mutants::{Bug, planted};
 use replica::RequestError;
 use sql_rows::limits::HOMES_LEVEL;
 use sql_rows::{
-    Command, Commit, Outcome, Parts, Reservation, StageHolder, Staged, Timestamp, Write,
+    Command, Commit, Outcome, Parts, PledgeName, Reservation, StageHolder, Staged, Timestamp, Write,
 };
 use sql_rows::{Read, Span, is_movable, is_shared};
 use sql_transactions::Home;
@@ -32,6 +32,7 @@ use store::Proposal;
 use tasks::join::{UnderWay, all};
 use tasks::{Host, SharedHost};
 
+const PLEDGED: &str = "a prepared transaction holds some of its rows";
 const TOO_SLOW: &str = "the transaction could not be committed in time";
 
 /// How a commit has ended.
@@ -80,8 +81,21 @@ pub enum Blocker {
     Reservation(Reservation),
     /// That of another transaction.
     Stage(StageHolder),
+    Pledge(GroupId, PledgeName),
     /// Others have taken its own stage for dead.
     LostStage,
+}
+
+impl Blocker {
+    /// `None` unless a session waits for it as for the lock of a row.
+    #[must_use]
+    pub fn as_wait(self) -> Option<WaitReason> {
+        match self {
+            Blocker::Stage(stage) => Some(WaitReason::Staged(stage)),
+            Blocker::Pledge(group, name) => Some(WaitReason::Pledged(group, name)),
+            Blocker::Reservation(_) | Blocker::LostStage => None,
+        }
+    }
 }
 
 /// A transaction that has written nothing, and can be sent again.
@@ -170,7 +184,7 @@ impl Tables {
     /// The same for a caller that also has its own way to wait for locked tables.
     ///
     /// # Errors
-    /// It has met a reservation or a stage.
+    /// It has met a reservation, a stage or a pledge.
     pub async fn commit_unless_blocked(
         self: &Arc<Tables>,
         host: &SharedHost,
@@ -295,6 +309,15 @@ impl Tables {
                 *give_up = host.now().after(CLUSTER_TIMEOUT);
                 Ok(waited)
             }
+            WaitReason::Pledged(group, name) => {
+                self.give_back(host, attempts).await;
+                if if_blocked != IfBlocked::Wait {
+                    return Err(Blocker::Pledge(group, name));
+                }
+                // No task of the server waits for as long as a client likes.
+                let is_gone = Box::pin(self.remove_leftover(&**host, group, name)).await;
+                Ok(is_gone.and_then(|is_gone| is_gone.then_some(()).ok_or(PLEDGED.to_owned())))
+            }
             wait_reason => Ok(self.settle(&**host, wait_reason).await),
         }
     }
@@ -342,7 +365,7 @@ impl Tables {
         let may_send = |part: &Commit| {
             part.stage.is_some()
                 || part.parts.is_some()
-                || part.writes.iter().any(|write| !is_movable(&write.key) && !is_shared(&write.key))
+                || part.writes.iter().any(|write| is_of_first_group(&write.key))
         };
         let outbox = self.first().filter(|first| small.get(first).is_some_and(may_send));
         let mut commit = TwoPhaseCommit::new(host.random(), small).with_stamp(stamping.is_needed);
@@ -445,6 +468,10 @@ impl Tables {
         let opened = self.open_soon(host, &missing).await;
         opened.map(drop).map_err(|error| error.to_string())
     }
+}
+
+fn is_of_first_group(key: &[u8]) -> bool {
+    !is_movable(key) && !is_shared(key) && !sql_rows::is_pledge(key)
 }
 
 fn commit_in(proposal: &Proposal) -> &Commit {
@@ -554,6 +581,7 @@ fn unfinished(outcome: Outcome) -> Unfinished {
         Outcome::Aborted => Unfinished::Aborted,
         Outcome::Reserved(other) => Unfinished::Wait(WaitReason::Reserved(other)),
         Outcome::Staged(other) => Unfinished::Wait(WaitReason::Staged(other)),
+        Outcome::Pledged(group, name) => Unfinished::Wait(WaitReason::Pledged(group, name)),
         outcome => Unfinished::Ending(refusal(outcome)),
     }
 }

@@ -19,6 +19,7 @@ mod local_group;
 mod locks;
 mod newest_readers;
 mod numbers;
+mod pledges;
 mod recovery;
 mod repair;
 mod sequence_leader;

@@ -37,6 +37,8 @@ pub(crate) const CLEANUP_INTERVAL: Duration = Duration::from_secs(2);
 pub(crate) const COPY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Pause before a member without a copy looks again whether a transaction has ended.
 pub(crate) const REMOTE_INTERVAL: Duration = Duration::from_millis(5);
+/// The same for a pledge, which may stay for hours.
+pub(crate) const PLEDGE_INTERVAL: Duration = Duration::from_millis(20);
 /// How long a member waits for the clock of a remote group, before it makes a read barrier itself.
 pub(crate) const HEAD_CALL: Duration = Duration::from_secs(1);
 /// How long the counter may take to give a stamp. The member then asks again.

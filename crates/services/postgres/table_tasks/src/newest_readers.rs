@@ -14,12 +14,16 @@ use clocks::{GroupId, LogIndex};
 use mutants::{Bug, planted};
 use sql_rows::Reader;
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use store::{Engine, StoreFailure};
 use tasks::Host;
 
 #[derive(Default)]
-pub(crate) struct NewestReaders(Mutex<BTreeMap<GroupId, Kept>>);
+pub(crate) struct NewestReaders {
+    kept: Mutex<BTreeMap<GroupId, Kept>>,
+    has_seen_pledges: AtomicBool,
+}
 
 struct Kept {
     index: LogIndex,
@@ -44,13 +48,26 @@ impl NewestReaders {
         let engine = host.engine();
         match engine.holds(group) {
             true => self.reuse(&engine, group, host.visible(group), true),
-            false => Reader::open(&engine, group).map(Arc::new),
+            false => self.open(&engine, group),
         }
     }
 
     /// Must be called from time to time: each reader keeps deleted data on a disk.
     pub(crate) fn close(&self) {
-        lock(&self.0).clear();
+        lock(&self.kept).clear();
+    }
+
+    /// Whether one of the groups that it has read has ever had a pledge.
+    pub(crate) fn has_seen_pledges(&self) -> bool {
+        self.has_seen_pledges.load(Relaxed)
+    }
+
+    fn open(&self, engine: &Arc<dyn Engine>, group: GroupId) -> Result<Arc<Reader>, StoreFailure> {
+        let reader = Reader::open(engine, group)?;
+        if reader.has_had_pledges() {
+            self.has_seen_pledges.store(true, Relaxed);
+        }
+        Ok(Arc::new(reader))
     }
 
     fn reuse(
@@ -64,13 +81,13 @@ impl NewestReaders {
             let is_stale = kept.index + 1 == index && planted(Bug::StaleReaderReused);
             kept.is_own == is_own && (kept.index == index || is_stale)
         };
-        if let Some(kept) = lock(&self.0).get(&group).filter(is_newest) {
+        if let Some(kept) = lock(&self.kept).get(&group).filter(is_newest) {
             return Ok(Arc::clone(&kept.reader));
         }
-        let reader = Arc::new(Reader::open(engine, group)?);
+        let reader = self.open(engine, group)?;
         let kept = Kept { index, is_own, reader: Arc::clone(&reader) };
         // Closing a snapshot can take a while, and other tasks need not wait for that.
-        let replaced = lock(&self.0).insert(group, kept);
+        let replaced = lock(&self.kept).insert(group, kept);
         drop(replaced);
         Ok(reader)
     }

@@ -11,7 +11,9 @@ use crate::stage_cleanup::OrphanedStages;
 use crate::{Tables, lock};
 use bytes::Bytes;
 use clocks::GroupId;
-use sql_rows::{Command, Committed, Holder, Outcome, Place, Reader, ShardCommand, Span, Timestamp};
+use sql_rows::{
+    Command, Committed, Holder, Outcome, Place, PledgeName, Reader, ShardCommand, Span, Timestamp,
+};
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::ready;
 use std::sync::{Arc, Mutex};
@@ -30,6 +32,7 @@ enum Trace {
     /// A copy that has come to this row.
     Copied(GroupId, u128, Bytes),
     Behind(GroupId),
+    Pledged(GroupId, PledgeName),
 }
 
 /// What to do about it.
@@ -39,6 +42,7 @@ enum Chore {
     Move(Span, [GroupId; 2]),
     Discard(GroupId, Span),
     Advance(GroupId, Timestamp),
+    RemoveLeftover(GroupId, PledgeName),
 }
 
 /// Chores that need the same groups, one after the other. If one of these does not answer, nothing
@@ -47,6 +51,7 @@ enum Chore {
 enum Line {
     Transactions(BTreeSet<GroupId>),
     Moves([GroupId; 2]),
+    Pledges(GroupId),
 }
 
 impl Chore {
@@ -59,6 +64,7 @@ impl Chore {
             }
             Chore::Advance(group, _) => Line::Transactions([*group].into()),
             Chore::Discard(group, _) => Line::Moves([*group; 2]),
+            Chore::RemoveLeftover(group, _) => Line::Pledges(*group),
             Chore::Move(_, way) => Line::Moves(*way),
         }
     }
@@ -121,6 +127,9 @@ async fn work_off((host, tables): (SharedHost, Arc<Tables>), chores: Vec<Chore>)
     for chore in chores {
         let done = match chore {
             Chore::Move(span, way) => tables.move_span(&*host, span, way, &|| ready(Ok(()))).await,
+            Chore::RemoveLeftover(group, name) => {
+                tables.remove_leftover(&*host, group, name).await.map(drop)
+            }
             chore => work(&*host, chore).await,
         };
         if let Err(why) = done {
@@ -151,6 +160,9 @@ fn look(
         for committed in reader.committed()? {
             let trace = Trace::Committed(group, committed.transaction);
             found.push((trace, Chore::Tell(group, committed)));
+        }
+        for name in reader.pledge_names() {
+            found.push((Trace::Pledged(group, *name), Chore::RemoveLeftover(group, *name)));
         }
         for shard in reader.shards()?.iter() {
             match shard.place {
@@ -187,7 +199,7 @@ async fn work(host: &dyn Host, chore: Chore) -> Result<(), String> {
             let advanced = host.write(group, Command::Advance(clock)).await;
             advanced.map(drop).map_err(|error| error.to_string())
         }
-        Chore::Move(..) => unreachable!("moves go on by themselves"),
+        Chore::Move(..) | Chore::RemoveLeftover(..) => unreachable!("these need the routes"),
     }
 }
 

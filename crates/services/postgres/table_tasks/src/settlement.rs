@@ -7,7 +7,7 @@ use crate::limits::{REMOTE_INTERVAL, SHARD_INTERVAL, TIMEOUT};
 use crate::waiting::look;
 use crate::{Tables, lock, unread};
 use clocks::GroupId;
-use sql_rows::{Command, Holder, Outcome, Reservation, StageHolder, Timestamp};
+use sql_rows::{Command, Holder, Outcome, PledgeName, Reservation, StageHolder, Timestamp};
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -24,6 +24,8 @@ pub enum WaitReason {
     Reserved(Reservation),
     /// A large transaction has staged rows that this one writes.
     Staged(StageHolder),
+    /// A prepared SQL transaction has pledged rows that this one writes or locks.
+    Pledged(GroupId, PledgeName),
     /// The rows have not arrived in this group.
     Moving(GroupId),
     /// The group does not answer.
@@ -46,6 +48,10 @@ impl Tables {
             WaitReason::Held(group, holder) => self.outlast(host, group, holder).await,
             WaitReason::Reserved(reservation) => self.outwait(host, reservation).await,
             WaitReason::Staged(stage) => self.outwait_stage(host, stage).await,
+            WaitReason::Pledged(group, name) => {
+                Box::pin(self.outwait_pledge(host, group, name)).await;
+                Ok(())
+            }
             WaitReason::Moving(group) => {
                 host.pause(SHARD_INTERVAL).await;
                 host.barrier(group).await.map_err(|error| unread(&error))

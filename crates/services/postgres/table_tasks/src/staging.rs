@@ -19,8 +19,8 @@ use entries::{Content, Entries, Entry};
 use outbox::NOTIFICATION_STORAGE;
 use replica::RequestError;
 use sql_rows::{
-    Command, Commit, IngestEntry, Outcome, Read, Reader, Reservation, Span, StageCommand,
-    StageEntry, StageHolder, StagedKey, Timestamp,
+    Command, Commit, IngestEntry, Outcome, PledgeName, Read, Reader, Reservation, Span,
+    StageCommand, StageEntry, StageHolder, StagedKey, Timestamp,
 };
 use sql_transactions::spill::SpillError;
 use sql_transactions::{Bulk, Home, KeyStream, NewStorages, Phase, Progress, Route};
@@ -38,6 +38,8 @@ pub struct Staging {
     began: u64,
     /// The commit comes after this.
     last_read: Timestamp,
+    /// The pledge that its commit ends.
+    ends: Option<PledgeName>,
     /// Once all keys are staged.
     stages: Option<OpenStages>,
 }
@@ -77,7 +79,13 @@ impl Staging {
     #[must_use]
     pub fn new(host: &dyn Host, bulk: Bulk, progress: Arc<Progress>) -> Staging {
         let began = host.wall_ms().unsigned_abs();
-        Staging { bulk, progress, began, last_read: Timestamp::default(), stages: None }
+        Staging { bulk, progress, began, last_read: Timestamp::default(), ends: None, stages: None }
+    }
+
+    /// The same for the end of a prepared transaction, which waits for no reservation.
+    #[must_use]
+    pub fn ending(self, pledge: PledgeName) -> Staging {
+        Staging { ends: Some(pledge), ..self }
     }
 
     /// Whether the bulk has a notification.
@@ -209,7 +217,8 @@ impl Tables {
             let (transaction, number) = (stages.transaction, stages.next_entry(group));
             let entry = match content {
                 Content::Staged(keys) => {
-                    let reserver = attempts.number(&**host);
+                    let ends = staging.ends.map(PledgeName::number);
+                    let reserver = ends.unwrap_or_else(|| attempts.number(&**host));
                     StageCommand::Add(StageEntry { transaction, number, began, reserver, keys })
                 }
                 Content::Ingested(rows) => {

@@ -56,6 +56,8 @@ const MOVING: u8 = 2;
 /// locks have a zero there.
 const GUARD: u8 = b'g';
 const OUTBOX_TRACE: u8 = b'o';
+pub(crate) const PREPARED_RECORD: u8 = b'p';
+pub(crate) const PREPARED_PAYLOAD: u8 = b'w';
 pub(crate) const OPEN_TRANSACTION: u8 = b'x';
 pub(crate) const RENEWAL: u8 = b'y';
 /// Transactions that write the same trace wait for each other, so there are many.

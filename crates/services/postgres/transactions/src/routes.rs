@@ -147,9 +147,12 @@ impl Routes {
             Route::In(group) => Ok(group),
             Route::MovingTo(group) => Err(group),
         };
+        let mut pledge = None;
         for Write { key, value } in commit.writes {
             let write = |key: &Bytes| Write { key: key.clone(), value: value.clone() };
-            if is_shared(&key) {
+            if sql_rows::is_pledge(&key) {
+                pledge = Some(write(&key));
+            } else if is_shared(&key) {
                 for group in &self.groups {
                     parts.entry(*group).or_default().writes.push(write(&key));
                 }
@@ -167,6 +170,7 @@ impl Routes {
         // Every group can check these, so they cost no further participant.
         let checking = parts.keys().next().copied().unwrap_or(first);
         parts.entry(checking).or_default().reads.extend(shared);
+        parts.values_mut().for_each(|part| part.writes.extend(pledge.clone()));
         for part in parts.values_mut().filter(|part| part.start() < start) {
             // Has the group commit after everything that the transaction has read elsewhere.
             let nothing = Span { start: Bytes::new(), end: Bytes::new() };

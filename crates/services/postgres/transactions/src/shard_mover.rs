@@ -15,7 +15,8 @@ use mutants::{Bug, Threshold, planted};
 use sql_rows::limits::{MOVED_CHANGES_MAX, MOVES_LEVEL};
 use sql_rows::wanted::ANNOUNCED_ROWS;
 use sql_rows::{
-    Command, Holder, MovedRow, Outcome, Place, Reader, ShardCommand, ShardCount, Span, Timestamp,
+    Command, Holder, MovedRow, Outcome, Place, PledgeName, Reader, ShardCommand, ShardCount, Span,
+    Timestamp,
 };
 use store::StoreFailure;
 
@@ -104,6 +105,8 @@ pub struct ShardMover {
     seen: [LogIndex; 3],
     /// The copy holds everything that was committed until then, except for `changed`.
     copied: Timestamp,
+    /// The same for the ends of pledges on its rows.
+    pledges_copied: Timestamp,
     count: ShardCount,
     /// Changed rows that are still to be brought.
     changed: VecDeque<Bytes>,
@@ -136,6 +139,7 @@ impl ShardMover {
             is_superseded: false,
             seen: [0; 3],
             copied: Timestamp::default(),
+            pledges_copied: Timestamp::default(),
             count: ShardCount::default(),
             changed: VecDeque::new(),
             unchanged: Timestamp::default(),
@@ -272,6 +276,7 @@ impl ShardMover {
 
     fn begin_again(&mut self) {
         (self.stage, self.id) = (Stage::Look, self.id.wrapping_add(1));
+        self.pledges_copied = Timestamp::default();
         self.changed.clear();
         self.cargo.clear();
     }
@@ -472,7 +477,12 @@ impl ShardMover {
             keys.iter().try_for_each(|key| self.count.follow(old, key, [since, until]))?;
         }
         self.changed.extend(changed);
-        Ok(self.changed.len())
+        let changes = self.changed.len();
+        if old.has_had_pledges() {
+            self.changed.extend(old.pledges_on(&self.span, self.pledges_copied)?);
+            self.pledges_copied = old.settled(&PledgeName::all_keys())?;
+        }
+        Ok(changes)
     }
 
     /// Reads some of the changed rows. Returns whether there were any.

@@ -108,6 +108,12 @@ impl TransactionId {
         number_of(self.at)
     }
 
+    /// The id that an open row would have if it were committed at this timestamp.
+    #[must_use]
+    pub fn number_at(at: Timestamp) -> i64 {
+        number_of(at)
+    }
+
     /// Shows that the transaction goes on. It is refused if the open row is gone.
     #[must_use]
     pub fn renewal(self) -> Commit {
@@ -121,7 +127,7 @@ impl TransactionId {
         commit.writes.extend(self.row.closing().writes);
     }
 
-    fn read(self) -> Read {
+    pub(crate) fn read(self) -> Read {
         Read { span: Span::key(&self.row.key(OPEN_TRANSACTION)), since: self.at }
     }
 }

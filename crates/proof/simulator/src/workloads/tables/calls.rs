@@ -131,6 +131,7 @@ async fn commit_staged(
             Ok(ending) => return ending,
             Err(Blocker::Reservation(reservation)) => WaitReason::Reserved(reservation),
             Err(Blocker::Stage(stage)) => WaitReason::Staged(stage),
+            Err(Blocker::Pledge(group, name)) => WaitReason::Pledged(group, name),
             Err(Blocker::LostStage) => continue,
         };
         if let Err(why) = tables.settle(&**host, wait_reason).await {

@@ -241,7 +241,10 @@ fn mark_of(wait_reason: WaitReason) -> Option<Mark> {
         WaitReason::Held(..) => Some(Mark::RowsHeld),
         WaitReason::Moving(_) => Some(Mark::RowsMoving),
         WaitReason::Silent(_) => Some(Mark::GroupSilent),
-        WaitReason::OutOfReach | WaitReason::Reserved(_) | WaitReason::Staged(_) => None,
+        WaitReason::OutOfReach
+        | WaitReason::Reserved(_)
+        | WaitReason::Staged(_)
+        | WaitReason::Pledged(..) => None,
     }
 }
 

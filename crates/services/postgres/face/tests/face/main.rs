@@ -11,6 +11,7 @@ mod neighbours;
 mod notifications;
 mod outbox;
 mod past;
+mod prepared_transactions;
 mod retries;
 mod roles;
 mod sessions;

@@ -21,6 +21,7 @@ mod keys;
 mod marks;
 mod new_keys;
 mod open_changes;
+mod pledges;
 mod row_sets;
 mod rows;
 mod tables;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use sql_rows::Timestamp;
-use sql_transactions::{Check, RowSnapshot, Transaction, TransactionId};
+use sql_transactions::{Check, PreparedStep, RowSnapshot, Transaction, TransactionId};
 use sql_types::error::Error;
 
 use super::Context;
@@ -72,6 +72,9 @@ pub(crate) struct TransactionState {
     pub(crate) past: Option<Arc<super::past::Past>>,
     /// The session has read the AS OF SYSTEM TIME of its last statement.
     pub(crate) obeys_query_time: bool,
+    /// The name that PREPARE TRANSACTION gives it, while that statement runs.
+    pub(crate) prepared_as: Option<String>,
+    pub(crate) prepared_step: Option<Box<PreparedStep>>,
     /// Others may import one of its snapshots.
     pub(crate) has_exported: bool,
     /// The host has staged its bulk.

@@ -80,6 +80,7 @@ fn change_list(context: &mut Context, change: &DatabaseChange) -> Result<()> {
             if context.roles()?.directory.database(oid).is_template {
                 return refuse(state::WRONG_OBJECT_TYPE, "cannot drop a template database");
             }
+            context.refuse_if_prepared_in(oid, name)?;
             clear(context, oid)?;
             databases.remove(oid);
             context.change_directory(|directory| _ = directory.databases.remove(&oid))?;

@@ -85,6 +85,7 @@ pub fn block_effects(text: &str) -> Option<Vec<BlockEffect>> {
         Command::Session(SessionStatement::Transaction(statement)) => match statement {
             TransactionStatement::Begin { .. } => BlockEffect::Begins,
             TransactionStatement::Commit { chain } => BlockEffect::Commits { chains: chain },
+            TransactionStatement::Prepare(_) => BlockEffect::Commits { chains: false },
             TransactionStatement::Rollback { chain } => BlockEffect::RollsBack { chains: chain },
             _ => BlockEffect::None,
         },

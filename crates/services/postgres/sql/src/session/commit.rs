@@ -132,6 +132,7 @@ impl Session {
                 self.context.end_attempts(true);
             }
             self.context.close_pack();
+            self.add_prepared_record()?;
             self.context.check_locks_of_replay()?;
             self.context.locker().check_guard()?;
             self.context.prepare_listens()?;

@@ -659,11 +659,11 @@ fn is_close(command: &Command) -> bool {
 }
 
 fn may_run_when_failed(command: &Command) -> bool {
-    use TransactionStatement::{Commit, Rollback, RollbackTo};
+    use TransactionStatement::{Commit, Prepare, Rollback, RollbackTo};
     matches!(
         command,
         Command::Session(SessionStatement::Transaction(
-            Commit { .. } | Rollback { .. } | RollbackTo(_)
+            Commit { .. } | Prepare(_) | Rollback { .. } | RollbackTo(_)
         ))
     )
 }

@@ -31,7 +31,7 @@ pub(super) struct Block {
     /// What ROLLBACK returns to.
     pub(super) settings_before: Settings,
     /// Functions that only the session knows.
-    temporary_before: Arc<Vec<Arc<Routine>>>,
+    pub(super) temporary_before: Arc<Vec<Arc<Routine>>>,
     /// What COMMIT keeps: all changes but those of SET LOCAL.
     pub(super) lasting_settings: Settings,
 }
@@ -114,6 +114,10 @@ impl Session {
                 tag
             }
             TransactionStatement::Commit { chain } => self.commit_block(*chain)?,
+            TransactionStatement::Prepare(gid) => self.prepare_transaction(gid)?,
+            TransactionStatement::FinishPrepared { gid, commits } => {
+                self.finish_prepared(gid, *commits)?
+            }
             TransactionStatement::RollbackTo(name) => {
                 self.roll_back_to_savepoint(&name.value)?;
                 "ROLLBACK"
@@ -157,7 +161,7 @@ impl Session {
         })
     }
 
-    fn commit_block(&mut self, chain: bool) -> Result<&'static str> {
+    pub(super) fn commit_block(&mut self, chain: bool) -> Result<&'static str> {
         let failed = self.block.as_ref().is_some_and(|block| block.failed);
         if self.block.as_ref().is_some_and(|block| block.is_loss_untold) {
             self.roll_back();
@@ -200,7 +204,7 @@ impl Session {
         }
     }
 
-    fn warn_if_none(&mut self) {
+    pub(super) fn warn_if_none(&mut self) {
         if !self.committing && !self.block.as_ref().is_some_and(|block| block.explicit) {
             let error =
                 Error::new(state::NO_ACTIVE_TRANSACTION, "there is no transaction in progress");

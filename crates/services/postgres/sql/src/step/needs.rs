@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use sql_rows::{Commit, Span, Timestamp};
+use sql_rows::{Commit, GroupId, PledgeName, Span, Timestamp};
 use sql_transactions::{Bulk, RowSnapshot, SequenceAnswer, SequenceRequest};
 
 use super::{Notice, Outcome, ShardMove};
@@ -55,6 +55,8 @@ pub enum Need {
     /// Another session of this node holds this row or advisory lock. Wait until it is free, or for
     /// [`LOCK_WAIT_MILLIS`](crate::limits::LOCK_WAIT_MILLIS) at most.
     LocalLock(Bytes),
+    /// A prepared transaction has a lock that the session wants. Wait until its pledge has ended.
+    Pledge(GroupId, PledgeName),
     /// Ask for locks that all nodes know, and answer with [`Answer::Locks`]. If others have them
     /// and the session waits, that comes once they are free, or after a second.
     ClusterLocks(Box<LockRequest>),
@@ -156,7 +158,7 @@ impl Wait {
 
     /// Whether it is known to last as long as a client likes: a sleep, or a wait for a held lock.
     pub fn may_be_long(&self) -> bool {
-        matches!(self.need, Need::LocalLock(_) | Need::Sleep { .. })
+        matches!(self.need, Need::LocalLock(_) | Need::Pledge(..) | Need::Sleep { .. })
             || self.terms.continues_lock_wait
     }
 }

@@ -6,9 +6,22 @@ use crate::{Parser, Result};
 
 #[derive(Clone, Debug)]
 pub enum TransactionStatement {
-    Begin { modes: Vec<TransactionMode>, tag: &'static str },
-    Commit { chain: bool },
-    Rollback { chain: bool },
+    Begin {
+        modes: Vec<TransactionMode>,
+        tag: &'static str,
+    },
+    Commit {
+        chain: bool,
+    },
+    Rollback {
+        chain: bool,
+    },
+    /// PREPARE TRANSACTION, with the name that it gives.
+    Prepare(String),
+    FinishPrepared {
+        gid: String,
+        commits: bool,
+    },
     Savepoint(Ident),
     Release(Ident),
     RollbackTo(Ident),
@@ -69,9 +82,11 @@ pub enum LockMode {
 pub(super) fn control(parser: &mut Parser<'_>) -> Result<SessionStatement> {
     let first = parser.advance().word();
     if matches!(first, "commit" | "rollback") && parser.take("prepared") {
-        parser.string()?;
-        let feature = if first == "commit" { "COMMIT PREPARED" } else { "ROLLBACK PREPARED" };
-        return Ok(SessionStatement::Unsupported(feature));
+        let (gid, commits) = (parser.string()?, first == "commit");
+        return Ok(SessionStatement::Transaction(TransactionStatement::FinishPrepared {
+            gid,
+            commits,
+        }));
     }
     if !matches!(first, "start" | "savepoint" | "release") {
         parser.take_any(&["work", "transaction"]);

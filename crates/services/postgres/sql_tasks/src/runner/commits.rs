@@ -6,6 +6,7 @@
 //! repeated, so the next holder comes later.
 
 use super::SessionRunner;
+use super::prepared::is_finishing;
 use super::waits::{Limits, Turn};
 use crate::client::{Certainty, Client, Right};
 use crate::limits::{DEADLOCK_LOOKS, DEADLOCK_PAUSE, REFUSALS_UNSHARED};
@@ -14,11 +15,11 @@ use bytes::Bytes;
 use clocks::WallTime;
 use sql::{CommitKind, Error, Outcome, Session, state};
 use sql_rows::{Commit, Span, Timestamp};
-use sql_transactions::{LockMode, RowSnapshot, WaitPolicy, WantedLock};
+use sql_transactions::{LockMode, RowSnapshot, StagedPart, WaitPolicy, WantedLock};
 use std::sync::Arc;
 use table_tasks::{
-    Announcement, Attempts, Blocked, Blocker, Ending, LockEnding, LockWish, Refused, Staging,
-    WaitReason, is_notification,
+    Announcement, Attempts, Blocked, Ending, LockEnding, LockWish, Refused, Staging,
+    is_notification,
 };
 use tasks::SharedHost;
 
@@ -36,6 +37,8 @@ pub(super) struct Commits {
     shared: Vec<Bytes>,
     /// The bulk of a large transaction, until its commit.
     pub(super) staging: Option<Staging>,
+    /// What the pledge of PREPARE TRANSACTION has to cover of that bulk.
+    pub(super) prepared_part: Option<Box<StagedPart>>,
 }
 
 /// Whose commit or snapshot it is.
@@ -61,6 +64,7 @@ impl Commits {
             is_deadlocked: false,
             shared: Vec::new(),
             staging: None,
+            prepared_part: None,
         }
     }
 
@@ -106,6 +110,9 @@ impl SessionRunner {
         let is_destructive = !session.destructive_operations().is_empty();
         let began = is_destructive.then(|| WallTime(self.host.wall_ms().unsigned_abs()));
         let mut outcome = match self.check_right(client, right) {
+            Ok(()) if is_finishing(session) => {
+                Box::pin(self.commit_transaction(client, session, commit)).await
+            }
             Ok(()) => match self.check_commit_growth(client, &commit).await {
                 Ok(()) => self.commit_transaction(client, session, commit).await,
                 Err(refused) => refused,
@@ -163,13 +170,13 @@ impl SessionRunner {
         &mut self,
         client: &mut impl Client,
         session: &mut Session,
-        mut commit: Commit,
+        commit: Commit,
     ) -> Outcome {
         self.database().inspect(|database| database.note_commit());
         self.count_commit();
         let is_staged = session.commits_stage();
+        let mut commit = self.commit_of(session, commit);
         self.trace_outbox(&mut commit, is_staged);
-        session.transaction_id().inspect(|id| id.add_to(&mut commit));
         let ready = self.order_commit(&mut commit, is_staged).await;
         if let Err(why) = ready.and(self.check_gateway().await) {
             let refused = table_answers::outcome(Ending::Refused(Refused::Because(why)));
@@ -260,8 +267,8 @@ impl SessionRunner {
                 Ok(ending) => return table_answers::outcome(ending),
                 Err(blocked) => *blocked,
             };
-            if let Blocker::Stage(stage) = by {
-                match Box::pin(self.outwait(client, WaitReason::Staged(stage))).await {
+            if let Some(wait_reason) = by.as_wait() {
+                match Box::pin(self.outwait(client, wait_reason)).await {
                     Ok(()) => continue,
                     Err(refused) => return refused,
                 }

@@ -5,6 +5,7 @@
 
 use super::SessionRunner;
 use super::commits::{NotShared, Sender};
+use super::prepared::is_finishing;
 use super::waits::Limits;
 use crate::client::{Client, Right};
 use crate::limits::{DEADLOCK_LOOKS, DEADLOCK_PAUSE};
@@ -24,8 +25,10 @@ impl SessionRunner {
     ) -> Result<(), Outcome> {
         self.commits.staging = None;
         self.check_right(client, Right::Write).map_err(|error| Outcome::Refused(error.into()))?;
-        self.check_bulk_growth(client, &bulk).await?;
-        let mut staging = Staging::new(&*self.host, bulk, session.progress());
+        if !is_finishing(session) {
+            self.check_bulk_growth(client, &bulk).await?;
+        }
+        let mut staging = self.staging_of(client, session, bulk).await?;
         match self.stage_all(client, session, &mut staging, &mut 0).await {
             Ok(()) => {
                 self.commits.staging = Some(staging);
@@ -88,8 +91,8 @@ impl SessionRunner {
         blocker: Blocker,
         setbacks: &mut u32,
     ) -> Result<(), Outcome> {
-        if let Blocker::Stage(stage) = blocker {
-            return self.outwait(client, WaitReason::Staged(stage)).await;
+        if let Some(wait_reason) = blocker.as_wait() {
+            return self.outwait(client, wait_reason).await;
         }
         *setbacks += 1;
         if *setbacks > DEADLOCK_LOOKS {

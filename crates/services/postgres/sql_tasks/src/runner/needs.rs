@@ -128,6 +128,7 @@ impl SessionRunner {
             }
             Need::Settle => return Ok(Box::pin(self.settle()).await),
             Need::LocalLock(lock) => return Ok(self.wait_for(client, &lock).await),
+            Need::Pledge(group, name) => Box::pin(self.wait_for_pledge(client, group, name)).await,
             Need::Sleep { micros } => self.sleep(client, micros).await,
             Need::Memory => self.sleep(client, MEMORY_PAUSE_MILLIS * 1000).await,
             Need::Thread => self.running.thread = Some(Length::Long),

@@ -93,6 +93,10 @@ impl Plan {
 
     /// The timestamp that a row is taken back to, if any.
     pub(super) fn until_of(&self, key: &[u8]) -> Option<Timestamp> {
+        // A pledge goes back as far as the record of its transaction.
+        let database = sql_rows::PledgeName::of_key(key).map(sql_rows::PledgeName::database);
+        let records = database.map(sql_transactions::PreparedRecord::all_of);
+        let key = records.as_ref().map_or(key, |records| &records.start);
         self.cuts.iter().find(|cut| cut.span.contains(key)).map_or(self.until, |cut| cut.until)
     }
 

@@ -7,8 +7,8 @@ use bytes::Bytes;
 use clocks::GroupId;
 use sql_rows::limits::{FIXED_STORAGES, SEQUENCE_STORAGE, STAGED_BYTES, STAGED_KEYS};
 use sql_rows::{
-    ChangeList, Place, Reader, RepairCommand, RepairStep, Rollback, ShardTable, Span, Timestamp,
-    Write, is_shared,
+    ChangeList, PLEDGE_STORAGE, Place, Reader, RepairCommand, RepairStep, Rollback, ShardTable,
+    Span, Timestamp, Write, is_pledge, is_shared,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -30,8 +30,9 @@ impl Tally {
     pub(super) fn add(&mut self, ChangeList { at, keys }: &ChangeList) {
         // A sequence advances in a commit of its own.
         let rows = keys.iter().filter(|key| !sql_rows::is_piece(key));
-        for storage in
-            rows.map(storage_of).filter(|one| ![SEQUENCE_STORAGE, FIXED_STORAGES].contains(one))
+        for storage in rows
+            .map(storage_of)
+            .filter(|one| ![PLEDGE_STORAGE, SEQUENCE_STORAGE, FIXED_STORAGES].contains(one))
         {
             *self.writes.entry(storage).or_default() += 1;
             if self.commits.len() < COUNTED_COMMITS_MAX {
@@ -52,8 +53,9 @@ fn is_user_data(key: &Bytes) -> bool {
 
 /// Whether a rollback of rows takes a change of this key back, in a group with these shards.
 pub(super) fn is_own_row(shards: &ShardTable, key: &Bytes) -> bool {
-    is_user_data(key)
-        && matches!(shards.pieces(&Span::key(key))[0].1, None | Some(Place::Here { .. }))
+    is_pledge(key)
+        || (is_user_data(key)
+            && matches!(shards.pieces(&Span::key(key))[0].1, None | Some(Place::Here { .. })))
 }
 
 impl Repair<'_> {

@@ -4,6 +4,7 @@
 //! check of a foreign key share it. So changes of other columns and new references pass each other.
 
 use bytes::Bytes;
+use sql_rows::LockMark;
 use sql_transactions::{LockMode, LockName};
 
 use super::{Claim, LockManager, Locker};
@@ -58,6 +59,9 @@ impl Locker<'_> {
             KeyLock::Assumed => return Ok(true),
             KeyLock::Taken => {}
         }
+        if self.knows_pledges() && !self.pass_pledges_of_keys(table, row, strength, waits)? {
+            return Ok(false);
+        }
         let renews = !was_held && self.is_read_committed();
         if let Some(witness) = witness_key(table, row).filter(|_| renews)
             && self.has_write_conflict(&witness)?
@@ -70,6 +74,24 @@ impl Locker<'_> {
             self.look_again_if_changed(row)?;
         }
         Ok(true)
+    }
+
+    /// The check of a foreign key leaves no lock mark, but depends on the row's witness.
+    fn pass_pledges_of_keys(
+        &mut self,
+        table: &Relation,
+        row: &Bytes,
+        strength: Strength,
+        waits: bool,
+    ) -> Result<bool> {
+        let (of_keys, of_witness) = match strength {
+            Strength::Shared => (LockMark::KeysShared, LockMark::RowShared),
+            Strength::Exclusive => (LockMark::KeysExclusive, LockMark::RowExclusive),
+        };
+        if !self.pass_pledges(row, of_keys, waits)? {
+            return Ok(false);
+        }
+        witness_key(table, row).map_or(Ok(true), |key| self.pass_pledges(&key, of_witness, waits))
     }
 
     /// Locks the key of a row that the statement has just locked, and will delete.

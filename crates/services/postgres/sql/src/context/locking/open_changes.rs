@@ -6,6 +6,7 @@
 
 use bytes::Bytes;
 use mutants::{Bug, planted};
+use sql_rows::LockMark;
 use sql_transactions::LockMode;
 
 use super::Locker;
@@ -39,6 +40,7 @@ impl Locker<'_> {
             return Ok(());
         }
         self.acquire(row, true, attempt)?;
+        self.pass_pledges(row, LockMark::RowShared, true)?;
         if self.is_read_committed() {
             return self.look_again_if_changed(row);
         }

@@ -11,7 +11,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use mutants::{Bug, Threshold, planted};
-use sql_rows::Span;
+use sql_rows::{LockMark, Span};
 use sql_transactions::{LockMode, LockName, RowParts, RowSet, row_hash};
 
 use super::{Claim, LockManager, Locker, TableMode};
@@ -371,6 +371,12 @@ impl Locker<'_> {
 
     /// For a row of a set that this node has just given.
     fn refuse_changed(&mut self, row: &Bytes, mode: RowLock) -> Result<()> {
+        let lock = match mode {
+            RowLock::KeyShare => LockMark::KeysShared,
+            RowLock::Share => LockMark::RowShared,
+            RowLock::NoKeyUpdate | RowLock::Update => LockMark::RowExclusive,
+        };
+        self.pass_pledges(row, lock, true)?;
         let matters = mode != RowLock::KeyShare || self.is_read_committed();
         if matters && self.has_write_conflict(row)? {
             return Err(self.write_conflict(row));

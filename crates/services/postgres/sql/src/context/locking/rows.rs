@@ -4,6 +4,7 @@
 //! unless the lock is delegated to the node (`assumed`, `claims`).
 
 use bytes::Bytes;
+use sql_rows::LockMark;
 use sql_transactions::{LockMode, WaitPolicy, WantedLock};
 use sql_types::error::{Error, state};
 
@@ -108,10 +109,17 @@ impl Locker<'_> {
         }
         // This node may not have applied the change that the leader has seen.
         self.claimed(key)?;
-        if self.has_write_conflict(key)? {
-            return Err(self.write_conflict(key));
+        let lock = if mode.is_exclusive() { LockMark::RowExclusive } else { LockMark::RowShared };
+        match self.has_pledge_or_change(key, lock, waits)? {
+            Some(true) => Err(self.write_conflict(key)),
+            Some(false) => Ok(true),
+            None => {
+                if self.can_restart() {
+                    self.free_if_new([key]);
+                }
+                Ok(false)
+            }
         }
-        Ok(true)
     }
 
     /// Takes a lock of this node, and asks the leader first if it has to. Returns false if `waits`

@@ -19,7 +19,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use mutants::{Bug, planted};
-use sql_rows::{Span, Timestamp};
+use sql_rows::{LockMark, Span, Timestamp};
 use sql_transactions::{Check, LockMode, LockName, ROW_SETS_LEVEL, WaitPolicy, is_advisory};
 use sql_types::error::{Error, state};
 
@@ -177,6 +177,13 @@ impl Locker<'_> {
             taken.push(key);
         }
         taken.extend(self.exclude_users(&wanted, waits)?);
+        for TableLock { table, .. } in wanted.iter().filter(|lock| lock.mode >= TableMode::Share) {
+            // A prepared transaction depends on the descriptors of the tables that it has used.
+            let descriptor = descriptor_key(self.catalog.database, table.oid);
+            if !self.pass_pledges(&descriptor, LockMark::RowExclusive, waits)? {
+                return Err(not_available(table));
+            }
+        }
         taken.into_iter().for_each(|key| self.hold_to_the_end(key));
         self.reserve_rows(&wanted)?;
         wanted.iter().try_for_each(|lock| self.add_dependency(&lock.table))
