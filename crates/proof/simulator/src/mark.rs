@@ -151,6 +151,8 @@ marks! {
     DatabaseSplit,
     /// `as of system time` has returned rows that had changed since.
     PastRead,
+    /// COMMIT PREPARED or ROLLBACK PREPARED was acknowledged.
+    PreparedFinished,
     /// A request went to the leader of its rows.
     RequestRedirected,
     /// `create changefeed` was acknowledged.

@@ -21,6 +21,7 @@ mod relay;
 mod sequences;
 mod sql_client;
 mod tallies;
+mod transfers;
 mod writes;
 
 use crate::cluster::network::Slot;
@@ -36,6 +37,7 @@ use sql_client::{Role, SqlClient};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use store::Kind;
+use transfers::Task;
 
 impl Feature {
     /// Clients send SQL statements, and migrate their tables.
@@ -64,6 +66,8 @@ impl Feature {
     pub const SPLIT_DATABASE: Feature = Feature::new(200, "SplitDatabase", 50).late();
     /// Writers stamp rows with the ids of their transactions, and readers follow the lower bound.
     pub const TRANSACTION_IDS: Feature = Feature::new(201, "TransactionIds", 40).late();
+    /// Coordinators prepare transfers, and other clients finish them.
+    pub const PREPARED_TRANSFERS: Feature = Feature::new(202, "PreparedTransfers", 40).late();
     /// Clients read the split database as of some seconds ago.
     pub const PAST_READS: Feature = Feature::new(203, "PastReads", 50).late();
 }
@@ -71,7 +75,7 @@ impl Feature {
 /// How long members keep replaced versions. A migration that was stalled can still commit.
 const RETENTION: Duration = Duration::from_secs(30);
 
-const ROLES: [(Feature, Role, usize); 19] = [
+const ROLES: [(Feature, Role, usize); 23] = [
     (Feature::SQL, Role::Writer, 5),
     (Feature::SQL, Role::Migrator, 1),
     (Feature::CONCURRENT_MIGRATIONS, Role::Migrator, 1),
@@ -91,6 +95,10 @@ const ROLES: [(Feature, Role, usize); 19] = [
     (Feature::PAST_READS, Role::PastReader, 2),
     (Feature::TRANSACTION_IDS, Role::EventWriter, 4),
     (Feature::TRANSACTION_IDS, Role::EventFollower, 2),
+    (Feature::PREPARED_TRANSFERS, Role::Teller(Task::Prepare), 3),
+    (Feature::PREPARED_TRANSFERS, Role::Teller(Task::Finish), 2),
+    (Feature::PREPARED_TRANSFERS, Role::Teller(Task::Pay), 2),
+    (Feature::PREPARED_TRANSFERS, Role::Teller(Task::Move), 1),
 ];
 
 pub(super) struct Sql;
@@ -112,6 +120,7 @@ impl Workload for Sql {
             Feature::SPLIT_DATABASE,
             Feature::PAST_READS,
             Feature::TRANSACTION_IDS,
+            Feature::PREPARED_TRANSFERS,
         ]
     }
 
@@ -174,6 +183,7 @@ pub(crate) fn features_of(bug: Bug) -> &'static [Feature] {
         | Bug::DeposedCounterCounts
         | Bug::NumberDuringWriteBack => &[Feature::SQL, Feature::SEQUENCES],
         Bug::EndedIdCommits => &[Feature::SQL, Feature::TRANSACTION_IDS],
+        Bug::WriterPassesPledge => &[Feature::SQL, Feature::PREPARED_TRANSFERS],
         Bug::IndexBeforeGrant => &[Feature::SQL, Feature::PROBES],
         Bug::SharedLocksUnmarked => {
             &[Feature::SQL, Feature::PERIODS, Feature::SLOW_POSTERS, Feature::STALLED_MIGRATIONS]

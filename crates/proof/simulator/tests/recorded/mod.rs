@@ -275,6 +275,9 @@ macro_rules! recorded {
             fn a_commit_below_the_lower_bound_is_caught() =
                 Mutant::Core(Bug::EndedIdCommits), 0,
                 "a reader below the lower bound misses no row";
+            fn a_writer_that_passes_a_prepared_transaction_is_caught() =
+                Mutant::Core(Bug::WriterPassesPledge), 1,
+                "each wallet holds the sum of its entries";
             fn row_locks_that_a_delegate_keeps_to_itself_are_caught() =
                 Mutant::Core(Bug::RowLocksNotHandedOver), 0, "one writer holds a row at a time";
             fn a_commit_that_is_not_checked_again_is_caught() =

@@ -8,6 +8,7 @@ use super::handover::Handover;
 use super::ledger::SharedLedger;
 use super::migrations::Migration;
 use super::sql_client::{Visitor, Work};
+use super::transfers::Task;
 use crate::cluster::client_driver::ClientState;
 use crate::cluster::witness::Violation;
 use crate::cluster::world::World;
@@ -42,7 +43,7 @@ struct Closing {
 struct Progress {
     /// The next one is the last.
     migrations: Vec<Migration>,
-    /// Members that were not audited yet, and one each for changefeeds, the tenant and events.
+    /// Members that were not audited yet, and one for each further judge.
     audits: usize,
     /// Of a migration or an audit.
     last_failure: String,
@@ -121,6 +122,11 @@ fn begin(world: &mut World) {
         closing.progress().audits += 1;
         let judge = visitor(world, slot, 4);
         world.begin_background(slot, Box::pin(closing.clone().audit(judge, Work::JudgeEvents)));
+    }
+    if world.swarm.features.contains(&Feature::PREPARED_TRANSFERS) {
+        closing.progress().audits += 1;
+        let (judge, work) = (visitor(world, slot, 5), Work::Bank(Task::Judge));
+        world.begin_background(slot, Box::pin(closing.clone().audit(judge, work)));
     }
     *world.workloads.of() = Some(closing);
 }

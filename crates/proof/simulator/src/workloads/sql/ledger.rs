@@ -10,6 +10,7 @@ use super::periods::Periods;
 use super::probes::Probes;
 use super::sequences::SequenceLedger;
 use super::tallies::Tallies;
+use super::transfers::Transfers;
 use crate::cluster::witness::Violation;
 use crate::mark::{Mark, Marks};
 use replica::RequestError;
@@ -46,6 +47,7 @@ pub(super) struct Ledger {
     pub(super) periods: Periods,
     pub(super) tenant: Tenant,
     pub(super) tallies: Tallies,
+    pub(super) transfers: Transfers,
     marks: Marks,
     violation: Option<Violation>,
 }

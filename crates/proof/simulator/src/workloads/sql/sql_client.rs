@@ -14,6 +14,7 @@ use super::periods::{audit_periods, close, post, post_slowly};
 use super::probes::probe;
 use super::sequences::{self, use_sequence};
 use super::tallies::{SPLIT, create_split, move_tenants, read_past, tally};
+use super::transfers::{BANK, Task, create_bank};
 use super::writes::write;
 use crate::client::{Action, Call, Client, Request, Response, Sent, Span};
 use crate::cluster::judges::Judges;
@@ -67,6 +68,7 @@ pub(super) enum Role {
     PastReader,
     EventWriter,
     EventFollower,
+    Teller(Task),
 }
 
 /// One transaction.
@@ -98,6 +100,8 @@ pub(super) enum Work {
     WriteEvent,
     FollowEvents,
     JudgeEvents,
+    CreateBank,
+    Bank(Task),
 }
 
 /// A client within its member.
@@ -148,6 +152,7 @@ impl Client for SqlClient {
             Role::PastReader => Work::ReadPast,
             Role::EventWriter => Work::WriteEvent,
             Role::EventFollower => Work::FollowEvents,
+            Role::Teller(task) => Work::Bank(task),
         };
         let call = SqlCall { work, rng: Seed(self.rng.bits()).stream("transaction", 0) };
         Request { group: GroupId::CONSISTENT_CORE, caller: None, action: Action::call(call) }
@@ -174,7 +179,8 @@ impl Client for SqlClient {
             Role::PastReader => 100 * MILLISECOND,
             Role::Closer | Role::EventWriter | Role::EventFollower => 300 * MILLISECOND,
             Role::Auditor => 700 * MILLISECOND,
-            Role::TenantMover => 2_000 * MILLISECOND,
+            Role::TenantMover | Role::Teller(Task::Move) => 2_000 * MILLISECOND,
+            Role::Teller(_) => 400 * MILLISECOND,
             Role::Migrator | Role::Mover | Role::DatabaseMover => 1_500 * MILLISECOND,
         })
     }
@@ -207,6 +213,7 @@ impl Call for SqlCall {
                 | Work::ReadPast
                 | Work::WriteEvent
                 | Work::FollowEvents
+                | Work::Bank(_)
         );
         if is_new && !world.is_level_used() {
             work = Work::Write;
@@ -262,15 +269,20 @@ impl Visitor {
                 (Work::CreateSplit, MAIN)
             }
             Work::MoveTenants | Work::Tally | Work::ReadPast => (work, SPLIT),
+            Work::Bank(_) if !self.ledger.lock().transfers.exists => (Work::CreateBank, MAIN),
+            Work::Bank(_) => (work, BANK),
             _ => (work, MAIN),
         };
+        let loses_connection = matches!(work, Work::Bank(Task::Prepare)) && self.rng.flip();
         let mut connection = match self.member.connection_to(self.client, database).await {
             Ok(connection) => connection,
             Err(error) => return Err(self.note(error.into())),
         };
         let done = self.work(&mut connection, work).await.map_err(|stop| self.note(stop));
         connection.roll_back().await;
-        self.member.keep(self.client, connection);
+        if !loses_connection {
+            self.member.keep(self.client, connection);
+        }
         done
     }
 
@@ -283,6 +295,7 @@ impl Visitor {
                 | Work::MoveTenants
                 | Work::Tally
                 | Work::ReadPast
+                | Work::Bank(_)
         ) {
             create_tables(connection, ledger).await?;
         }
@@ -321,6 +334,8 @@ impl Visitor {
             Work::WriteEvent => write_event(connection, ledger, rng).await,
             Work::FollowEvents => follow_events(connection, ledger).await,
             Work::JudgeEvents => judge_events(connection, ledger).await,
+            Work::CreateBank => create_bank(connection, ledger).await,
+            Work::Bank(task) => task.run(connection, ledger, rng).await,
         }
     }
 
