@@ -211,6 +211,7 @@ pub(super) const HEALING: &[Step] = &[
     ("set-back", healing_steps::set_back),
     ("backup", healing_steps::backup),
     ("short-lived", healing_steps::short_lived),
+    ("xa", healing_steps::xa_transfers),
 ];
 
 /// Clusters of more than three nodes, and standbys.

@@ -67,19 +67,23 @@ pub(super) fn migrations(context: &Context, tally: &mut Tally) {
 /// PostgreSQL's JDBC driver.
 pub(super) fn java(context: &Context, tally: &mut Tally) {
     run(context, tally, "JDBC", || {
-        ensure_installed("javac", "default-jdk-headless")?;
-        ensure_installed("mvn", "maven")?;
-        let project = context.root.join("xtask/clients/postgres/java");
-        let packages = context.target.join("ci").join("postgres-java");
-        let mut copy = Command::new("mvn");
-        copy.args(["--batch-mode", "--quiet", "dependency:copy-dependencies", "--file"]);
-        copy.arg(project.join("pom.xml"));
-        output(copy.arg(format!("-DoutputDirectory={}", packages.display())))?;
         let mut checks = bounded(Path::new("java"));
-        checks.arg("-cp").arg(packages.join("*"));
-        checks.arg(project.join("src/main/java/Checks.java"));
+        checks.arg("-cp").arg(jdbc_driver(context)?.join("*"));
+        checks.arg(context.root.join("xtask/clients/postgres/java/src/main/java/Checks.java"));
         Ok(checks)
     });
+}
+
+/// Fetches the driver, and returns the directory with its jars.
+pub(super) fn jdbc_driver(context: &Context) -> Result<std::path::PathBuf, String> {
+    ensure_installed("javac", "default-jdk-headless")?;
+    ensure_installed("mvn", "maven")?;
+    let packages = context.target.join("ci").join("postgres-java");
+    let mut copy = Command::new("mvn");
+    copy.args(["--batch-mode", "--quiet", "dependency:copy-dependencies", "--file"]);
+    copy.arg(context.root.join("xtask/clients/postgres/java/pom.xml"));
+    output(copy.arg(format!("-DoutputDirectory={}", packages.display())))?;
+    Ok(packages)
 }
 
 /// `pg`, known as node-postgres.

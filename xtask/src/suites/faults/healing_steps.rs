@@ -68,6 +68,16 @@ pub(in crate::suites) fn splits(context: &Context, tally: &mut Tally) {
     }
 }
 
+/// JDBC's XA resource moves money between Quorate and PostgreSQL, while its coordinator and nodes
+/// are killed.
+pub(in crate::suites) fn xa_transfers(context: &Context, tally: &mut Tally) {
+    let told = crate::suites::postgres_clients::jdbc_driver(context)
+        .and_then(|jars| run_program(context, tally, "xa_transfers.py", "xa", jars.as_ref()));
+    if let Err(why) = told {
+        tally.fail("healing: xa runs to its end", &why);
+    }
+}
+
 /// A database grows on six nodes, and shrinks again.
 pub(in crate::suites) fn spreading(context: &Context, tally: &mut Tally) {
     let told = python_program(context, "postgres", "spreading.py").and_then(|mut checks| {
