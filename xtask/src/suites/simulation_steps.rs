@@ -90,6 +90,8 @@ pub(super) fn homes(context: &Context, tally: &mut Tally) {
 pub(super) fn split_databases(context: &Context, tally: &mut Tally) {
     let worlds = [
         ("Sql,SplitDatabase", 100),
+        // Seed 0 reads the past while a group is silent.
+        ("Sql,SplitDatabase,PastReads", 50),
         ("Sql,SplitDatabase,SqlShards,Sequences,Periods,Probes", 100),
         ("Sql,SplitDatabase,SqlShards,Homes,Changefeeds,Routes", 100),
     ];

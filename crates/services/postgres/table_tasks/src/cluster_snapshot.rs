@@ -167,17 +167,18 @@ impl ClusterSnapshot {
         }
     }
 
-    /// The same snapshot at an earlier timestamp, if that can still be read. It has not read yet,
-    /// and all its groups are open, or the first one is and has reached that timestamp.
+    /// The same snapshot at an earlier timestamp, if that can still be read. It has not read yet.
     pub(crate) fn back_to(
         mut self,
         at: Timestamp,
     ) -> Result<Option<ClusterSnapshot>, StoreFailure> {
-        let (_, snapshots) = lock(&self.open).clone().expect("a new view has its snapshots");
-        if at > self.moment.timestamp || at < snapshots.readers[0].1.horizon() {
+        let open = lock(&self.open).clone().map(|(_, snapshots)| snapshots);
+        // Beside a silent group it has given its readers back. Its reads then check the horizon.
+        let first = open.as_ref().and_then(|open| open.readers.first());
+        if at > self.moment.timestamp || first.is_some_and(|(_, first)| at < first.horizon()) {
             return Ok(None);
         }
-        self.moment = self.moment.back_to(&snapshots, at)?;
+        self.moment = self.moment.back_to(open.as_deref(), at)?;
         Ok(Some(self))
     }
 

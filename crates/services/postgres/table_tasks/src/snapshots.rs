@@ -179,9 +179,13 @@ impl Moment {
         Moment { timestamp: at, shared_at: shared_since.unwrap_or(at), shared_since, feature_level }
     }
 
-    pub(crate) fn back_to(self, all: &Snapshots, at: Timestamp) -> Result<Moment, StoreFailure> {
-        let has_reached = all.readers.first().is_some_and(|(_, first)| first.clock() >= at);
-        let shared_at = if has_reached { at } else { shared_at(all.clocks(), at)? };
+    pub(crate) fn back_to(
+        self,
+        open: Option<&Snapshots>,
+        at: Timestamp,
+    ) -> Result<Moment, StoreFailure> {
+        let all = open.filter(|open| open.late.is_empty());
+        let shared_at = all.map_or(Ok(at), |all| shared_at(all.clocks(), at))?;
         let shared_since = self.shared_since.filter(|since| *since <= shared_at);
         Ok(Moment { timestamp: at, shared_at, shared_since, ..self })
     }
