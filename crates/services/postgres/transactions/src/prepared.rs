@@ -30,7 +30,10 @@ pub struct PreparedRecord {
     pub name: PledgeName,
     /// The name that its client has chosen.
     pub gid: String,
+    /// The name of its owner when it was prepared.
     pub owner: String,
+    /// A later role with that name has another number.
+    pub owner_oid: u32,
     /// The name of its database when it was prepared.
     pub database: String,
     /// Microseconds since 1970.
@@ -111,6 +114,7 @@ impl PreparedRecord {
             put_bytes(&mut out, text.as_bytes());
         }
         out.put_i64(self.prepared_at);
+        out.put_u32(self.owner_oid);
         out.put_u8(self.id.is_some().into());
         if let Some(TransactionId { row, at }) = self.id {
             out.put_u128(row.name);
@@ -130,6 +134,7 @@ impl PreparedRecord {
             owner: get_string(input)?,
             database: get_string(input)?,
             prepared_at: get_u64(input)?.cast_signed(),
+            owner_oid: get_u32(input)?,
             id: None,
         };
         if get_flags(input, 1)? == 1 {

@@ -240,3 +240,17 @@ fn only_its_owner_or_a_superuser_finishes_it_in_its_database() {
     expect(&mut open("root", "shop"), &[("rollback prepared 'b'", "ROLLBACK PREPARED")]);
     expect(&mut root, &[("drop database shop", "DROP DATABASE")]);
 }
+
+#[test]
+fn a_new_role_with_the_name_of_its_owner_cannot_finish_it() {
+    let server = Server::start();
+    let client = &mut server.log_in();
+    client.query("create role ann");
+    for step in ["set role ann", "begin", "prepare transaction 'a'", "reset role"] {
+        client.query(step);
+    }
+    client.query("alter role ann rename to bea; create role ann; set role ann");
+    assert_eq!(client.query("commit prepared 'a'"), ["error 42501"]);
+    client.query("set role bea");
+    assert_eq!(client.query("commit prepared 'a'"), ["COMMIT PREPARED"]);
+}

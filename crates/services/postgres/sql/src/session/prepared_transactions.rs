@@ -69,6 +69,7 @@ impl Session {
             return Err(Error::new(state::FEATURE_NOT_SUPPORTED, message).hint(hint).into());
         }
         let owner = self.context.principal()?.name.clone();
+        let owner_oid = self.context.roles()?.oid(&owner);
         let key = PreparedRecord::key(self.database_number(), &gid);
         if self.context.get(&key, Check::AtCommit)?.is_some() {
             let message = format!("transaction identifier \"{gid}\" is already in use");
@@ -85,6 +86,7 @@ impl Session {
             name: self.unused_pledge_name()?,
             gid,
             owner,
+            owner_oid,
             database: self.context.database.clone(),
             prepared_at: self.context.now + UNIX_EPOCH_MICROS,
             id: self.transaction_id(),
@@ -182,7 +184,8 @@ impl Session {
         let is_own = own.is_some();
         let found = if is_own { own } else { self.record_in_any_database(gid)? };
         let Some(record) = found else { return refuse(state::UNDEFINED_OBJECT, missing) };
-        if record.owner != principal.name && !principal.attributes.superuser {
+        let is_owner = record.owner_oid == self.context.roles()?.oid(&principal.name);
+        if !is_owner && !principal.attributes.superuser {
             let message = "permission denied to finish prepared transaction";
             let hint = "Must be superuser or the user that prepared the transaction.";
             return Err(Error::new(state::INSUFFICIENT_PRIVILEGE, message).hint(hint).into());
