@@ -158,7 +158,7 @@ pub(crate) fn start_as(plan: &Plan, kind: &PlanKind, context: &mut Context) -> R
         PlanKind::Query { .. } | PlanKind::Insert(_) | PlanKind::Call(_) => None,
     };
     if plan.is_of_past && !context.transaction.obeys_query_time {
-        let message = "EXECUTE cannot run a query with AS OF SYSTEM TIME";
+        let message = "EXECUTE and DECLARE cannot run a query with AS OF SYSTEM TIME";
         return refuse(state::FEATURE_NOT_SUPPORTED, message);
     }
     context.check_past(&plan.resolved)?;

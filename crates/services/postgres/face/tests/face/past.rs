@@ -157,6 +157,32 @@ fn todays_privileges_and_policies_apply() {
 }
 
 #[test]
+fn rows_that_have_granted_access_grant_none_in_the_past() {
+    let server = Server::start();
+    let client = &mut server.log_in();
+    client.query(&format!(
+        "{TABLE}; create role clerk; create table members as select 1 id;
+        create view own as select * from prices where id in (table members);
+        create function own_cents() returns int security definer language sql
+            as 'select cents from prices join members using (id)';
+        grant select on own, members to clerk;
+        select lo_from_bytea(7, 'a'); grant select on large object 7 to clerk"
+    ));
+    let then = clause(client);
+    client.query("delete from members; revoke select on large object 7 from clerk");
+    for (role, expected) in [("postgres", "SELECT 1"), ("clerk", "error 42501")] {
+        client.query(&format!("set role {role}"));
+        for query in ["* from own", "* from own_cents()", "lo_get(7) from members"] {
+            assert_eq!(last(client, &format!("select {query} {then}")), expected, "{query}");
+        }
+    }
+    client.query("reset role; grant select on prices to clerk; set role clerk");
+    assert_eq!(last(client, &format!("select * from own {then}")), "SELECT 1");
+    client.query(&format!("begin {then}"));
+    assert_eq!(last(client, "commit and chain"), "error 0A000");
+}
+
+#[test]
 #[ignore = "processes"]
 fn the_past_stays_readable_through_splits_and_moves() {
     let server = Server::start();

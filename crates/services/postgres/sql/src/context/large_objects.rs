@@ -106,6 +106,11 @@ impl LargeObject {
 
     /// Finds an object on which the current role has the privilege for the purpose.
     pub(crate) fn permitted(context: &mut Context, oid: u32, purpose: Purpose) -> Result<Self> {
+        // Its privileges are rows, so they would be those of the past.
+        if context.past_wall_ms().is_some() && !context.invoker()?.attributes.superuser {
+            let message = "only a superuser can read a large object with AS OF SYSTEM TIME";
+            return refuse(state::INSUFFICIENT_PRIVILEGE, message);
+        }
         let object = Self::find(context, oid, purpose)?;
         let wanted =
             if purpose == Purpose::Write { Privileges::UPDATE } else { Privileges::SELECT };

@@ -150,7 +150,19 @@ impl Context {
     pub(crate) fn check_past(&mut self, relations: &[u32]) -> Result<()> {
         let Some(past) = self.transaction.past.clone() else { return Ok(()) };
         let catalog = self.catalog()?;
-        for table in relations.iter().filter_map(|oid| catalog.relation(*oid)) {
+        let tables = || relations.iter().filter_map(|oid| catalog.relation(*oid));
+        let is_indirect = self.settings.has_definer() || tables().any(|it| it.is_view());
+        for table in tables() {
+            // A view or function may grant access by rows that were deleted since, to end it.
+            let is_guarded = is_indirect && !table.is_view() && !table.is_temporary();
+            if is_guarded && !self.invoker()?.reads_whole(table) {
+                let message = format!("permission denied for the past of table {}", table.name);
+                let detail = "With a view or a SECURITY DEFINER function, AS OF SYSTEM TIME needs \
+                              the right to read all rows and columns of each table.";
+                return Err(Error::new(state::INSUFFICIENT_PRIVILEGE, message)
+                    .detail(detail)
+                    .into());
+            }
             if past.changes.unreadable.contains(&table.oid) {
                 let message = format!("table \"{}\" cannot be read as of that time", table.name);
                 let detail = "Since then, it or one of its partitions was created, truncated, \

@@ -170,6 +170,12 @@ impl Context {
         Ok(self.transaction()?.feature_level() >= ACCESS_LEVEL)
     }
 
+    /// The role outside of all functions that run as their owners.
+    pub(crate) fn invoker(&mut self) -> Result<Arc<Principal>> {
+        self.principal()?;
+        Ok(self.roles.principal(&self.settings.role))
+    }
+
     /// `current_user`.
     pub(crate) fn principal(&mut self) -> Result<Arc<Principal>> {
         self.catalog()?;

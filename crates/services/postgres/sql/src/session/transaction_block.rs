@@ -223,7 +223,7 @@ impl Session {
             let message = format!("{command} AND CHAIN can only be used in transaction blocks");
             return refuse(state::NO_ACTIVE_TRANSACTION, message);
         }
-        Ok(())
+        self.context.refuse_in_past("AND CHAIN")
     }
 
     /// AND CHAIN opens the next transaction at once.
