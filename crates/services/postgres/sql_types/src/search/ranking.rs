@@ -3,6 +3,8 @@
 //! The formulas are PostgreSQL's, with single precision where it has that, so that its order of
 //! results comes out.
 
+use std::collections::BTreeMap;
+
 use super::matching::{Text, found, has_weight, holds};
 use super::query::{Node, Operand, Operator};
 use super::vector::{LAST_POSITION, Lexeme, Position};
@@ -147,28 +149,25 @@ struct Spot<'a> {
 
 /// Where the operands are in a part of the text.
 #[derive(Default)]
-struct Extent<'a> {
-    seen: Vec<(&'a Operand, Vec<u16>)>,
+struct Extent {
+    /// By the address of the operand. A query can have thousands.
+    seen: BTreeMap<*const Operand, Vec<u16>>,
 }
 
-impl<'a> Extent<'a> {
-    fn add(&mut self, spot: &Spot<'a>) {
+impl Extent {
+    fn add(&mut self, spot: &Spot<'_>) {
         let place = spot.position.place();
         for &operand in &spot.operands {
-            match self.seen.iter_mut().find(|(known, _)| std::ptr::eq(*known, operand)) {
-                Some((_, places)) => places.push(place),
-                None => self.seen.push((operand, vec![place])),
-            }
+            self.seen.entry(operand).or_default().push(place);
         }
     }
 
     fn of(&self, operand: &Operand) -> Option<&Vec<u16>> {
-        let found = self.seen.iter().find(|(known, _)| std::ptr::eq(*known, operand));
-        found.map(|(_, places)| places)
+        self.seen.get(&std::ptr::from_ref(operand))
     }
 }
 
-impl Text for Extent<'_> {
+impl Text for Extent {
     fn has(&self, operand: &Operand) -> bool {
         self.of(operand).is_some()
     }
