@@ -111,7 +111,7 @@ macro_rules! recorded {
             fn a_commit_sent_again_as_another_is_caught() =
                 Mutant::Core(Bug::CommitRepeated), 0, SERIALIZABLE;
             fn a_decision_forgotten_too_early_is_caught() =
-                Mutant::Core(Bug::DecisionForgotten), 20, INDEX;
+                Mutant::Core(Bug::DecisionForgotten), 22, INDEX;
             fn spans_that_are_not_checked_are_caught() =
                 Mutant::Core(Bug::SpansUnchecked), 0, SUM;
             fn a_check_that_misses_the_next_commit_is_caught() =
@@ -245,7 +245,7 @@ macro_rules! recorded {
                 Mutant::Core(Bug::RestoredTermsRepeated), 0,
                 "clients follow the leaders of a restored cluster";
             fn rows_read_while_they_are_held_are_caught() =
-                Mutant::Core(Bug::HeldRowsRead), 11, SUM;
+                Mutant::Core(Bug::HeldRowsRead), 7, SUM;
             fn a_group_that_goes_on_with_rows_that_have_left_is_caught() =
                 Mutant::Core(Bug::MovedRowsTaken), 3, SUM;
             fn a_move_without_the_last_changes_is_caught() =
@@ -269,11 +269,11 @@ macro_rules! recorded {
             fn a_source_that_deletes_its_slots_early_is_caught() =
                 Mutant::Core(Bug::SourceDeletesEarly), 0, "a range has one owner, and moves whole";
             fn a_migration_without_its_check_is_caught() =
-                Mutant::Core(Bug::MigrationUnchecked), 3, "what SQL acknowledges is there once";
+                Mutant::Core(Bug::MigrationUnchecked), 8, "what SQL acknowledges is there once";
             fn an_ingestion_that_a_restart_forgets_is_caught() =
                 Mutant::Core(Bug::ClaimsForgotten), 1, AGREE;
             fn a_commit_below_the_lower_bound_is_caught() =
-                Mutant::Core(Bug::EndedIdCommits), 0,
+                Mutant::Core(Bug::EndedIdCommits), 2,
                 "a reader below the lower bound misses no row";
             fn a_writer_that_passes_a_prepared_transaction_is_caught() =
                 Mutant::Core(Bug::WriterPassesPledge), 1,
@@ -283,9 +283,9 @@ macro_rules! recorded {
             fn a_commit_that_is_not_checked_again_is_caught() =
                 Mutant::Core(Bug::CommitNotRechecked), 1, "without a fault, READ COMMITTED commits";
             fn a_function_that_misses_an_earlier_holder_is_caught() =
-                Mutant::Core(Bug::EarlierHolderMissed), 2,
+                Mutant::Core(Bug::EarlierHolderMissed), 0,
                 "a closed round has the postings that were counted";
-            fn shared_locks_without_marks_are_caught() = Mutant::Core(Bug::SharedLocksUnmarked), 8,
+            fn shared_locks_without_marks_are_caught() = Mutant::Core(Bug::SharedLocksUnmarked), 44,
                 "a closed round has the postings that were counted";
             fn an_outbox_that_decides_is_caught() = Mutant::Core(Bug::FirstGroupDecides), 0,
                 "what SQL acknowledges is there once";
@@ -294,7 +294,7 @@ macro_rules! recorded {
                 "a session sees an acknowledged schema change";
             fn rows_that_leave_a_whole_database_are_caught() =
                 Mutant::Core(Bug::WholeDatabaseSplit), 1, "what SQL acknowledges is there once";
-            fn a_counter_at_the_old_home_is_caught() = Mutant::Core(Bug::OldHomeCounts), 0,
+            fn a_counter_at_the_old_home_is_caught() = Mutant::Core(Bug::OldHomeCounts), 3,
                 "the numbers of a sequence follow real time";
             fn a_commit_that_a_gateway_resends_is_caught() = Mutant::Core(Bug::CommitResent), 1,
                 "what SQL acknowledges is there once";
@@ -303,14 +303,14 @@ macro_rules! recorded {
             fn a_pinned_session_that_moves_is_caught() = Mutant::Core(Bug::PinnedSessionMoves), 0,
                 "a session keeps its state";
             fn the_rest_of_a_lost_block_in_autocommit_is_caught() =
-                Mutant::Core(Bug::FailedBlockAutocommits), 17,
+                Mutant::Core(Bug::FailedBlockAutocommits), 0,
                 "what SQL acknowledges is there once";
             fn a_commit_without_a_stamp_is_caught() =
-                Mutant::Core(Bug::CommitUnstamped), 1, ORDERED;
+                Mutant::Core(Bug::CommitUnstamped), 6, ORDERED;
             fn a_stamp_from_before_the_commit_is_caught() =
                 Mutant::Core(Bug::StampBeforeCommit), 0, ORDERED;
             fn a_commit_that_passes_the_next_stamp_is_caught() =
-                Mutant::Core(Bug::CommitPassesStamp), 2, SEEN;
+                Mutant::Core(Bug::CommitPassesStamp), 6, SEEN;
             fn a_counter_that_repeats_stamps_is_caught() =
                 Mutant::Core(Bug::CounterRepeatsStamps), 0, SEEN;
             fn a_wide_snapshot_of_a_group_that_is_behind_is_caught() =
@@ -318,7 +318,7 @@ macro_rules! recorded {
             fn a_narrow_snapshot_that_ignores_a_prepared_part_is_caught() =
                 Mutant::Core(Bug::NarrowIgnoresPrepared), 1, SEEN;
             fn a_narrow_snapshot_that_waits_for_a_prepared_part_is_caught() =
-                Mutant::Core(Bug::NarrowKeepsTimestamp), 1, SEEN;
+                Mutant::Core(Bug::NarrowKeepsTimestamp), 2, SEEN;
             fn a_narrow_snapshot_of_two_groups_is_caught() =
                 Mutant::Core(Bug::NarrowReadsTwoGroups), 0, SEEN;
             fn a_dormant_session_that_misses_changes_is_caught() =
@@ -338,7 +338,7 @@ macro_rules! recorded {
             fn a_feed_that_skips_effects_is_caught() =
                 Mutant::Core(Bug::FeedSkipsRows), 0, "effects take place once";
             fn a_group_read_before_it_is_ready_is_caught() =
-                Mutant::Core(Bug::GroupsReadBehind), 0, SERIALIZABLE;
+                Mutant::Core(Bug::GroupsReadBehind), 1, SERIALIZABLE;
             fn a_view_at_the_clock_of_one_group_is_caught() =
                 Mutant::Core(Bug::FirstClockRead), 0, "a snapshot holds what was committed";
             fn a_stale_reader_that_is_used_again_is_caught() =
