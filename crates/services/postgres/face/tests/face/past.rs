@@ -180,6 +180,15 @@ fn rows_that_have_granted_access_grant_none_in_the_past() {
     assert_eq!(last(client, &format!("select * from own {then}")), "SELECT 1");
     client.query(&format!("begin {then}"));
     assert_eq!(last(client, "commit and chain"), "error 0A000");
+
+    client.query("rollback");
+    client.query(
+        "reset role; create materialized view copied as table prices;
+        create view own_copied as select * from copied where id in (table members);
+        grant select on own_copied to clerk; set role clerk",
+    );
+    let then = clause(client);
+    assert_eq!(last(client, &format!("select * from own_copied {then}")), "error 42501");
 }
 
 #[test]

@@ -152,17 +152,23 @@ impl Context {
         let catalog = self.catalog()?;
         let tables = || relations.iter().filter_map(|oid| catalog.relation(*oid));
         let is_indirect = self.settings.has_definer() || tables().any(|it| it.is_view());
-        for table in tables() {
+        if is_indirect {
             // A view or function may grant access by rows that were deleted since, to end it.
-            let is_guarded = is_indirect && !table.is_view() && !table.is_temporary();
-            if is_guarded && !self.invoker()?.reads_whole(table) {
+            // A plan does not list the materialized views that it reads, so all of them count.
+            let all = catalog.relations.values();
+            let stored = all.filter(|it| it.kind == RelationKind::MaterializedView);
+            let read = tables().filter(|it| !it.is_view() && !it.is_temporary());
+            let invoker = self.invoker()?;
+            if let Some(table) = read.chain(stored).find(|it| !invoker.reads_whole(it)) {
                 let message = format!("permission denied for the past of table {}", table.name);
                 let detail = "With a view or a SECURITY DEFINER function, AS OF SYSTEM TIME needs \
-                              the right to read all rows and columns of each table.";
-                return Err(Error::new(state::INSUFFICIENT_PRIVILEGE, message)
-                    .detail(detail)
-                    .into());
+                              the right to read all rows and columns of each table, and of all \
+                              materialized views.";
+                let error = Error::new(state::INSUFFICIENT_PRIVILEGE, message);
+                return Err(error.detail(detail).into());
             }
+        }
+        for table in tables() {
             if past.changes.unreadable.contains(&table.oid) {
                 let message = format!("table \"{}\" cannot be read as of that time", table.name);
                 let detail = "Since then, it or one of its partitions was created, truncated, \
