@@ -518,6 +518,9 @@ impl Proposable for Command {
             Command::SetAside(_) => ASIDE_LEVEL,
             Command::Shard(command) => command.feature_level(),
             Command::Stage(StageCommand::Ingest(_)) => INGESTION_LEVEL,
+            Command::Stage(StageCommand::Add(entry)) if entry.ends_pledge => {
+                crate::limits::PLEDGES_LEVEL
+            }
             Command::Stage(_)
             | Command::Commit(Commit { stage: Some(_), .. })
             | Command::Prepare { commit: Commit { stage: Some(_), .. }, .. } => STAGES_LEVEL,

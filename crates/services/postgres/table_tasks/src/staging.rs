@@ -219,7 +219,15 @@ impl Tables {
                 Content::Staged(keys) => {
                     let ends = staging.ends.map(PledgeName::number);
                     let reserver = ends.unwrap_or_else(|| attempts.number(&**host));
-                    StageCommand::Add(StageEntry { transaction, number, began, reserver, keys })
+                    let ends_pledge = ends.is_some();
+                    StageCommand::Add(StageEntry {
+                        transaction,
+                        number,
+                        began,
+                        reserver,
+                        ends_pledge,
+                        keys,
+                    })
                 }
                 Content::Ingested(rows) => {
                     let since = staging.bulk.new_storages.since;

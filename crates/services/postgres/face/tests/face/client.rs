@@ -37,9 +37,10 @@ impl Server {
         lines: &str,
         old_address: Option<&str>,
     ) -> Server {
+        let reserve = if lines.contains("reserve-mib") { "" } else { "reserve-mib = 0\n" };
         let text = format!(
             "data-dir = '{}'\netcd = '127.0.0.1:0'\npeer = '127.0.0.1:0'\nadmin = '127.0.0.1:0'\n\
-             postgres = '127.0.0.1:0'\nfront-ends = 1\nreserve-mib = 0\ncache-mib = 8\n{lines}",
+             postgres = '127.0.0.1:0'\nfront-ends = 1\ncache-mib = 8\n{reserve}{lines}",
             root.path().join("n1").display(),
         );
         let config =
@@ -74,8 +75,12 @@ impl Server {
 
     /// Stops it in good order, and starts it with the same data.
     pub(crate) fn restart(self) -> Server {
+        self.restart_with("")
+    }
+
+    pub(crate) fn restart_with(self, settings: &str) -> Server {
         self.node.stop().expect("it stops");
-        Server::in_directory(self.root, PostgresFace::default(), "", Some(&self.address))
+        Server::in_directory(self.root, PostgresFace::default(), settings, Some(&self.address))
     }
 
     pub(crate) fn handle(&self) -> &NodeHandle {

@@ -254,3 +254,20 @@ fn a_new_role_with_the_name_of_its_owner_cannot_finish_it() {
     client.query("set role bea");
     assert_eq!(client.query("commit prepared 'a'"), ["COMMIT PREPARED"]);
 }
+
+#[test]
+fn a_large_prepared_transaction_commits_on_a_short_disk() {
+    let (server, mut client) = with_stock();
+    prepare(
+        &mut client,
+        "insert into stock select id, 1 from generate_series(10, 5009) id",
+        "large",
+    );
+    let server = server.restart_with("reserve-mib = 1000000000");
+    let steps = [
+        ("insert into stock values (0, 0)", "error 53100"),
+        ("commit prepared 'large'", "COMMIT PREPARED"),
+        ("select count(*) from stock", "5009"),
+    ];
+    expect(&mut server.log_in(), &steps);
+}

@@ -42,6 +42,8 @@ pub struct StageEntry {
     pub began: u64,
     /// Rows that are reserved under this number are its own. That of a pledge passes them all.
     pub reserver: u128,
+    /// It commits a prepared transaction, so a short disk does not refuse it.
+    pub ends_pledge: bool,
     /// Ascending, and behind those of earlier entries. None is shared.
     pub keys: Vec<StagedKey>,
 }
@@ -65,6 +67,7 @@ const DISCARD: u8 = 102;
 const FOLD: u8 = 103;
 const FOLD_KEEPING_VERSIONS: u8 = 104;
 const INGEST: u8 = 110;
+const ADD_PLEDGED: u8 = 112;
 
 const PUT: u8 = 0;
 const DELETE: u8 = 1;
@@ -94,12 +97,13 @@ fn put_key(out: &mut BytesMut, StagedKey { key, since, intent }: &StagedKey) {
     }
 }
 
-fn get_entry(input: &mut Bytes) -> Result<StageEntry, DecodeError> {
+fn get_entry(input: &mut Bytes, code: u8) -> Result<StageEntry, DecodeError> {
     let entry = StageEntry {
         transaction: get_u128(input)?,
         number: get_u32(input)?,
         began: get_u64(input)?,
         reserver: get_u128(input)?,
+        ends_pledge: code == ADD_PLEDGED,
         keys: get_list(input, get_key)?,
     };
     if !entry.keys.is_sorted_by(|one, next| one.key < next.key) {
@@ -113,12 +117,12 @@ fn get_entry(input: &mut Bytes) -> Result<StageEntry, DecodeError> {
 
 impl StageCommand {
     pub(crate) fn has_code(code: u8) -> bool {
-        matches!(code, ADD..=FOLD_KEEPING_VERSIONS | INGEST)
+        matches!(code, ADD..=FOLD_KEEPING_VERSIONS | INGEST | ADD_PLEDGED)
     }
 
     pub(crate) fn decode(code: u8, input: &mut Bytes) -> Result<StageCommand, DecodeError> {
         Ok(match code {
-            ADD => StageCommand::Add(get_entry(input)?),
+            ADD | ADD_PLEDGED => StageCommand::Add(get_entry(input, code)?),
             INGEST => StageCommand::Ingest(IngestEntry {
                 transaction: get_u128(input)?,
                 number: get_u32(input)?,
@@ -143,8 +147,9 @@ impl StageCommand {
 
     pub(crate) fn encode(&self, out: &mut BytesMut) {
         match self {
-            StageCommand::Add(StageEntry { transaction, number, began, reserver, keys }) => {
-                out.put_u8(ADD);
+            StageCommand::Add(entry) => {
+                let StageEntry { transaction, number, began, reserver, ends_pledge, keys } = entry;
+                out.put_u8(if *ends_pledge { ADD_PLEDGED } else { ADD });
                 out.put_u128(*transaction);
                 out.put_u32(*number);
                 out.put_u64(*began);
@@ -195,6 +200,9 @@ impl StageCommand {
     /// A large DELETE works on a short disk. There, a fold waits until the horizon has passed its
     /// commit, and then frees what it replaces.
     pub(crate) fn takes_space(&self) -> bool {
+        if let StageCommand::Add(StageEntry { ends_pledge: true, .. }) = self {
+            return false;
+        }
         matches!(self, StageCommand::Ingest(_) | StageCommand::Fold { keeps_versions: true, .. })
             || self.keys().iter().any(|one| matches!(one.intent, Intent::Put(_)))
     }

@@ -23,7 +23,7 @@ impl RowMachine {
         batch: &mut Batch,
         entry: StageEntry,
     ) -> Result<Outcome, Stop> {
-        let StageEntry { transaction, number, began, reserver, keys } = entry;
+        let StageEntry { transaction, number, began, reserver, keys, .. } = entry;
         let mut head = match self.head_for_entry(transaction, number, began) {
             Ok(head) => head,
             Err(answer) => return Ok(answer),

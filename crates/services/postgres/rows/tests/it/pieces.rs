@@ -111,7 +111,8 @@ fn staged_pieces_are_the_same_before_and_after_each_fold() {
             intent: value.map_or(Intent::Delete, Intent::Put),
         };
         let keys = writes(value).into_iter().map(staged).collect();
-        let entry = StageEntry { transaction, number: 0, began: 0, reserver: 0, keys };
+        let entry =
+            StageEntry { transaction, number: 0, began: 0, reserver: 0, ends_pledge: false, keys };
         group.enter(&Command::Stage(StageCommand::Add(entry)));
         let stage = Some(Staged { transaction, entries: 1 });
         group.enter(&Command::Commit(Commit { stage, ..Commit::default() }));

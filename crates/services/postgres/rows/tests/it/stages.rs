@@ -30,6 +30,7 @@ fn entry(transaction: u128, number: u32, keys: Vec<StagedKey>) -> Command {
         number,
         began: 0,
         reserver: 0,
+        ends_pledge: false,
         keys,
     }))
 }

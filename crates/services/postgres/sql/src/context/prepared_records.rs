@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use sql_rows::Span;
+use sql_rows::limits::PLEDGES_LEVEL;
 use sql_transactions::{Check, Direction, PreparedRecord};
 use sql_types::error::{Error, state};
 
@@ -43,7 +44,7 @@ impl Context {
 
     /// For DROP DATABASE.
     pub(crate) fn refuse_if_prepared_in(&mut self, database: u32, name: &str) -> Result<()> {
-        if !self.locks.knows_pledges() {
+        if self.transaction()?.feature_level() < PLEDGES_LEVEL {
             return Ok(());
         }
         let detail = match self.prepared_records(database, Check::AtCommit)?.len() {

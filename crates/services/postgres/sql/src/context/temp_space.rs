@@ -13,10 +13,12 @@ impl Context {
         Ok(TempSpace { limit: self.settings.temp_file_limit, purpose, ..self.temp_space.clone() })
     }
 
-    /// Whether the transaction only deletes, as far as is known.
+    /// Whether the transaction only deletes, as far as is known. The end of a prepared transaction
+    /// counts too: it deletes the payload, and must not fail.
     pub(crate) fn frees_space(&self) -> bool {
         let transaction = &self.transaction;
         let only_deletes = transaction.rows.as_ref().is_some_and(|rows| !rows.has_put());
-        self.kept_frees_space().unwrap_or(transaction.deletes && only_deletes)
+        transaction.finishes_prepared
+            || self.kept_frees_space().unwrap_or(transaction.deletes && only_deletes)
     }
 }

@@ -75,6 +75,8 @@ pub(crate) struct TransactionState {
     /// The name that PREPARE TRANSACTION gives it, while that statement runs.
     pub(crate) prepared_as: Option<String>,
     pub(crate) prepared_step: Option<Box<PreparedStep>>,
+    /// It is a COMMIT PREPARED or ROLLBACK PREPARED.
+    pub(crate) finishes_prepared: bool,
     /// Others may import one of its snapshots.
     pub(crate) has_exported: bool,
     /// The host has staged its bulk.

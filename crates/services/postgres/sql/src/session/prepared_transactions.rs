@@ -154,6 +154,7 @@ impl Session {
                 return refuse(state::ACTIVE_TRANSACTION, message);
             }
             let record = self.record_to_finish(gid)?;
+            self.context.transaction.finishes_prepared = true;
             let finish = self.write_finish(&record, commits)?;
             self.context.transaction.prepared_step = Some(Box::new(PreparedStep::Finish(finish)));
         }

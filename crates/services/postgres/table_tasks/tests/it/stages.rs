@@ -176,7 +176,8 @@ fn a_delete_that_finds_no_place_on_a_short_disk_gives_up_its_hold() {
     cluster.fill_disks();
     for transaction in 0..STAGES_MAX as u128 {
         let keys = vec![deletion(row(STORAGES[0], 100 + transaction as u32))];
-        let entry = StageEntry { transaction, number: 0, began: 0, reserver: 0, keys };
+        let entry =
+            StageEntry { transaction, number: 0, began: 0, reserver: 0, ends_pledge: false, keys };
         cluster.enter(FIRST, Command::Stage(StageCommand::Add(entry)));
         let stage = Some(Staged { transaction, entries: 1 });
         cluster.enter(FIRST, Command::Commit(Commit { stage, ..Commit::default() }));
