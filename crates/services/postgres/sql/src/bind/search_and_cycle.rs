@@ -17,7 +17,6 @@ use sql_types::error::{Error, state};
 use sql_types::value::data_type::{DataType, array_of, oid};
 use sql_types::value::datum::Datum;
 
-use super::expression::record_of;
 use super::{Binder, Fields, Typed};
 use crate::outcome::{Fail, Result, refuse};
 use crate::plan::{Comparison, Expr, Node, OutputColumn, Quantifier};
@@ -69,7 +68,7 @@ impl Binder<'_> {
             let (name, listed) =
                 (&search.sequence.value, listed("search", &search.columns, columns)?);
             added.push(match search.order {
-                SearchOrder::DepthFirst => path(name, record_of(listed).expr),
+                SearchOrder::DepthFirst => path(name, row_of(&search.columns, listed)),
                 SearchOrder::BreadthFirst => depth(name, &search.columns, listed),
             });
         }
@@ -78,7 +77,7 @@ impl Binder<'_> {
             for value in &listed {
                 self.require_deterministic(&[value.data_type], "CYCLE")?;
             }
-            let row = record_of(listed).expr;
+            let row = row_of(&cycle.columns, listed);
             added.push(self.mark(cycle, row.clone())?);
             added.push(path(&cycle.path.value, row));
         }
@@ -202,6 +201,13 @@ impl Tracking {
         }
         Ok(Cow::Owned(query))
     }
+}
+
+/// An element of a path. Its fields have the names of the listed columns.
+fn row_of(names: &[Ident], listed: Vec<Typed>) -> Expr {
+    let field = |(name, value): (&Ident, &Typed)| (name.value.clone(), value.data_type.settled());
+    let fields = names.iter().zip(&listed).map(field).collect();
+    Expr::Record { fields, values: listed.into_iter().map(|value| value.expr).collect() }
 }
 
 fn path(name: &str, row: Expr) -> (OutputColumn, Tracked) {

@@ -25,3 +25,4 @@ create view reached as with recursive walk (n) as (select 1 union all select b f
 alter table edges rename column b to target;
 alter table edges rename to links;
 select * from reached;
+with recursive walk (n, m) as (select 1, 'a' union all select n + 1, m from walk where n < 2) search depth first by m, n set place cycle n set seen using path select to_json(place), to_json(path) from walk;
