@@ -403,6 +403,10 @@ pub enum Bug {
     EndedIdCommits,
     /// A writer passes the rows that a prepared SQL transaction has pledged.
     WriterPassesPledge,
+    /// A new slot begins at a later commit than the snapshot for the subscriber's first copy.
+    SlotBeginsLate,
+    /// A change log is trimmed up to what was sent, and not to what was confirmed.
+    UnconfirmedTrimmed,
     /// A merge of spilled writes forgets which were rolled back.
     DeadWritesMerged,
     /// A concurrent index build does not rely on the rows that it reads.
@@ -485,7 +489,7 @@ impl Bug {
     ];
 
     /// Those that a simulation catches.
-    pub const ALL: [Bug; 152] = [
+    pub const ALL: [Bug; 154] = [
         Bug::VoteBeforeSync,
         Bug::StaleWriteCounts,
         Bug::LeaseFromReply,
@@ -638,6 +642,8 @@ impl Bug {
         Bug::ClaimsForgotten,
         Bug::EndedIdCommits,
         Bug::WriterPassesPledge,
+        Bug::SlotBeginsLate,
+        Bug::UnconfirmedTrimmed,
     ];
 }
 

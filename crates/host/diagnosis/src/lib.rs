@@ -19,6 +19,7 @@ mod member;
 mod panics;
 mod report;
 mod restart;
+mod slots;
 mod throttles;
 mod tolerance;
 mod upgrade;
@@ -35,6 +36,7 @@ pub use report::{
     AvailableReport, FeatureLevels, GroupReport, LogLosses, Progress, Report, Shortage,
 };
 pub use restart::{MayRestart, Restart};
+pub use slots::SlotReport;
 pub use throttles::{GroupThrottle, ServiceThrottle, SlowReplica};
 pub use tolerance::Tolerance;
 pub use upgrade::PendingUpgrade;
@@ -60,6 +62,9 @@ pub struct Diagnosis {
     /// `None` unless a long transaction holds a snapshot of tables.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hold: Option<OldestHold>,
+    /// The cluster is healthy whatever their state is.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub replication_slots: Vec<SlotReport>,
     /// The services whose bulk writes wait for admission.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub throttles: Vec<ServiceThrottle>,
@@ -87,6 +92,7 @@ impl Diagnosis {
             verdict,
             upgrade,
             hold,
+            replication_slots: slots::of(members),
             throttles,
             archive,
         }

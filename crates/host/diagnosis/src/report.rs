@@ -40,6 +40,8 @@ pub struct Report {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub held_snapshot: Option<HeldSnapshot>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub replication_slots: Vec<crate::SlotReport>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub throttles: Vec<GroupThrottle>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub archive: Option<ArchiveReport>,

@@ -75,7 +75,7 @@ pub use console::{
     Reporting,
 };
 pub use detached_node::DetachedNode;
-pub use diagnosis::HeldSnapshot;
+pub use diagnosis::{HeldSnapshot, SlotReport};
 pub use face::{Face, Serving};
 pub use handle::{Identity, NodeHandle, Timings};
 pub use keyspace::Refounding;

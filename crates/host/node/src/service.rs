@@ -48,6 +48,8 @@ pub struct Service {
     pub leaderless: Option<Arc<dyn LeaderlessState>>,
     pub metrics: Option<Metrics>,
     pub held_snapshot: Option<Holder>,
+    /// The replication slots that this member reports.
+    pub replication_slots: Option<Box<dyn Fn() -> Vec<diagnosis::SlotReport> + Send + Sync>>,
     /// Finds the group of a database, if the service has several. `None` stands for the first one.
     pub home_of: Option<HomeOf>,
     pub console: ConsolePart,

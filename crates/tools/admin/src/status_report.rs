@@ -321,6 +321,8 @@ impl StatusReport {
             #[serde(skip_serializing_if = "Option::is_none")]
             hold: Option<diagnosis::OldestHold>,
             #[serde(skip_serializing_if = "Vec::is_empty")]
+            replication_slots: Vec<diagnosis::SlotReport>,
+            #[serde(skip_serializing_if = "Vec::is_empty")]
             throttles: Vec<diagnosis::ServiceThrottle>,
             #[serde(skip_serializing_if = "Option::is_none")]
             archive: Option<diagnosis::ArchiveReport>,
@@ -333,6 +335,7 @@ impl StatusReport {
             verdict,
             upgrade,
             hold,
+            replication_slots,
             throttles,
             archive,
         } = self.diagnosis();
@@ -347,6 +350,7 @@ impl StatusReport {
             tolerance,
             upgrade,
             hold,
+            replication_slots,
             throttles,
             archive,
         };
@@ -376,6 +380,7 @@ impl fmt::Display for StatusReport {
         if let Some(hold) = &diagnosis.hold {
             writeln!(f, "hold: {hold}")?;
         }
+        diagnosis.replication_slots.iter().try_for_each(|slot| writeln!(f, "slot: {slot}"))?;
         if let Some(archive) = &diagnosis.archive {
             writeln!(f, "archive: {archive}")?;
         }

@@ -123,6 +123,11 @@ impl NodeHandle {
         Ok(Report {
             archive: self.archive_report(),
             clock: self.clock_report(),
+            replication_slots: services
+                .clone()
+                .filter_map(|it| it.replication_slots.as_ref())
+                .flat_map(|report| report())
+                .collect(),
             held_snapshot: services.find_map(|service| service.held_snapshot.as_ref()?(self)),
             feature_levels: Some(FeatureLevels {
                 in_force,

@@ -12,6 +12,7 @@ mod peer;
 mod rare_event;
 mod redirects;
 mod relay;
+mod replication;
 mod statements;
 mod turns;
 mod waiting;
@@ -247,6 +248,9 @@ impl Connection {
                 _ if skips_to_sync => {}
                 FrontendMessage::Whole(request) => {
                     session = self.answer(runner, session, request).await?.0;
+                    if let Some(stream) = runner.take_stream() {
+                        Box::pin(self.send_stream(runner, stream)).await?;
+                    }
                     if !runner.is_redirected() {
                         self.ready(runner, &mut session).await?;
                     }

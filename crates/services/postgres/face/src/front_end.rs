@@ -198,6 +198,8 @@ impl Face for PostgresFace {
             Box::pin(async move { tables.close_counters(&host).await })
         });
         let host: SharedHost = Arc::new(node.clone());
+        let disk = node.clone();
+        tables.set_disk_check(move || disk.own_shortage() > store::Shortage::None);
         let mut tasks = leader_tasks(&host, &tables, sql::families, spread);
         let copier = FeedCopier {
             host: Arc::clone(&host),

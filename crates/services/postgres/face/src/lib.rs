@@ -27,6 +27,7 @@ mod repair;
 mod scratch;
 mod service;
 mod session_calls;
+mod slot_reports;
 mod startup;
 mod statement_pool;
 mod statistics_call;

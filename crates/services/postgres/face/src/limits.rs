@@ -77,3 +77,7 @@ pub(crate) const MOVE_PAUSE_MAX: Duration = Duration::from_secs(30);
 pub(crate) const DORMANT_PEER: Duration = Duration::from_secs(30);
 /// … and that node ends it after this time.
 pub(crate) const DORMANT_GUEST: Duration = Duration::from_secs(120);
+/// A stream of changes ends if its subscriber has neither sent nor taken anything for so long.
+pub(crate) const SUBSCRIBER_TIMEOUT: Duration = Duration::from_secs(60);
+/// How often an idle stream tells its position. Every few times, it asks for a reply.
+pub(crate) const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);

@@ -340,6 +340,10 @@ impl sql::Outside for OutsideTables {
         }
     }
 
+    fn cluster_id(&self) -> u64 {
+        self.node.cluster_id()
+    }
+
     fn started_at(&self) -> i64 {
         self.shared.started_at
     }

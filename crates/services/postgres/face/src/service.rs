@@ -18,7 +18,7 @@ pub const PROTOCOLS: &[Protocol] = &[Protocol { name: "postgres", usual_port: 54
 /// Tables, served through this face.
 #[must_use]
 pub fn service(face: PostgresFace) -> Service {
-    let [shared, holder, repaired, asked] = [(); 4].map(|()| Arc::clone(&face.shared));
+    let [shared, holder, slots, repaired, asked] = [(); 5].map(|()| Arc::clone(&face.shared));
     Service {
         kinds: vec![sql_rows::kind()],
         copied_kind: Some(sql_rows::CODE),
@@ -26,6 +26,7 @@ pub fn service(face: PostgresFace) -> Service {
         backup: Some(Box::new(TableRules)),
         metrics: Some(Box::new(move |node, text| table_metrics::render(node, &shared, text))),
         held_snapshot: Some(Box::new(move |node| held_snapshot(node, &holder))),
+        replication_slots: Some(Box::new(move || crate::slot_reports::reports(&slots.tables))),
         repair: Some(Box::new(move |node, request| {
             Box::pin(repair::run(node, Arc::clone(&repaired), request))
         })),

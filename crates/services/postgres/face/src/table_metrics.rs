@@ -101,6 +101,7 @@ pub(crate) fn render(node: &NodeHandle, shared: &Shared, text: &mut String) {
     }
     render_failures(node, shared, text);
     crate::prepared_metrics::render(node, text);
+    crate::slot_reports::render(&shared.tables, text);
 }
 
 fn render_failures(node: &NodeHandle, shared: &Shared, text: &mut String) {

@@ -126,7 +126,10 @@ impl RowMachine {
                 let next = self.next_timestamp(at);
                 self.write(batch, (next, 0), vec![writes])?;
             }
-            RepairStep::Open { clock, groups } => self.lift_fence(batch, clock, &groups),
+            RepairStep::Open { clock, groups } => {
+                self.main.count_restore(batch.feature_level);
+                self.lift_fence(batch, clock, &groups);
+            }
         }
         Ok(())
     }

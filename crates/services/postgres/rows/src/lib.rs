@@ -27,6 +27,7 @@
 mod command;
 mod commit;
 mod commit_feed;
+mod commit_index;
 mod conflict_check;
 mod deleted_runs;
 mod fence;
@@ -63,6 +64,7 @@ pub use commit::{
     Commit, Holder, Parts, Read, Staged, Timestamp, Write, is_movable, is_shared, is_table_row,
 };
 pub use commit_feed::{Feed, FeedPosition, Lookahead};
+pub use commit_index::CommitIndex;
 pub use deleted_runs::DeletedRuns;
 pub use fence::{ChangeList, FENCED, Fence, RepairCommand, RepairStep, Rollback};
 pub use garbage::holds::RETENTION_HOLDER;

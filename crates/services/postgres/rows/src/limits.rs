@@ -82,6 +82,8 @@ pub const TIME_MARK_MS: u64 = 10;
 pub const TRANSACTION_IDS_LEVEL: u32 = 8;
 /// The feature level from which prepared SQL transactions pledge their rows.
 pub const PLEDGES_LEVEL: u32 = 8;
+/// The feature level from which groups count their restores and repairs.
+pub const RESTORES_LEVEL: u32 = 8;
 /// Most ended pledges that one look of a move copies, for the case that a restore undoes their end.
 pub const MOVED_PLEDGES_MAX: usize = 100_000;
 /// Timestamps from one stamp to the next. A group can log so many entries under one stamp.

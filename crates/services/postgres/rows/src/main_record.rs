@@ -42,6 +42,8 @@ pub(crate) struct MainRecord {
     pub(crate) marked_ms: u64,
     /// The pledges that it has. `None` until it has had one.
     pub(crate) pledges: Option<Vec<PledgeName>>,
+    /// How often it was restored or repaired. Stored only if it is not zero.
+    pub(crate) restores: u32,
 }
 
 impl MainRecord {
@@ -75,8 +77,17 @@ impl MainRecord {
             pledges: (!input.is_empty())
                 .then(|| get_list(input, PledgeName::decode))
                 .transpose()?,
+            restores: if input.is_empty() { 0 } else { get_u32(input)? },
         };
         if record.is_empty() { Ok(main) } else { Err(DecodeError("a main record is too long")) }
+    }
+
+    /// Acknowledged commits may be gone. Earlier releases cannot read the count.
+    pub(crate) fn count_restore(&mut self, feature_level: u32) {
+        if feature_level >= crate::limits::RESTORES_LEVEL {
+            self.pledges.get_or_insert_default();
+            self.restores += 1;
+        }
     }
 
     pub(crate) fn encode(&self) -> Bytes {
@@ -112,6 +123,9 @@ impl MainRecord {
         }
         if let Some(names) = &self.pledges {
             put_list(&mut out, names, |out, name| out.put_slice(&name.0));
+        }
+        if self.restores > 0 {
+            out.put_u32(self.restores);
         }
         out.freeze()
     }

@@ -140,6 +140,12 @@ impl Reader {
         self.main.horizon
     }
 
+    /// How often the group was restored or repaired, and so may have lost acknowledged commits.
+    #[must_use]
+    pub fn restores(&self) -> u32 {
+        self.main.restores
+    }
+
     /// Set while the group waits for a repair. Its rows may disagree with those of other groups.
     #[must_use]
     pub fn fence(&self) -> Option<Fence> {

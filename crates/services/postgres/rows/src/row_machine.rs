@@ -512,6 +512,7 @@ impl Machine for RowMachine {
     }
 
     fn refound(&mut self, batch: &mut Batch, how: &Parcel) -> Result<(), StoreFailure> {
+        self.main.count_restore(batch.feature_level);
         match how.open::<Refounding>() {
             Some(refounding) => self.become_new(batch, refounding),
             None => Ok(()),

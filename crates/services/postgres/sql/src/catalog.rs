@@ -24,6 +24,7 @@ pub(crate) mod origin;
 pub(crate) mod partition;
 mod persistent_map;
 pub(crate) mod precedence;
+pub(crate) mod publication;
 mod relations;
 pub(crate) mod routine;
 pub(crate) mod routine_text;
@@ -98,6 +99,7 @@ pub(crate) struct Catalog {
     pub(crate) domains: Descriptors<Domain>,
     pub(crate) collations: Descriptors<collations::Collation>,
     pub(crate) search_configurations: Descriptors<search::SearchConfiguration>,
+    pub(crate) publications: Descriptors<publication::Publication>,
     pub(crate) routines: Descriptors<Routine>,
     pub(crate) extensions: BTreeMap<u32, Extension>,
     pub(crate) default_privileges: BTreeMap<u32, DefaultPrivileges>,

@@ -8,7 +8,8 @@
 //! that has one record. A later snapshot sends each row again, between its changes.
 //!
 //! Each partition of a table has a feed of its own, with the name and the topic of the table's.
-//! Not here: the statements (`ddl::changefeeds`).
+//! Publications capture rows at the same places (`published`). Not here: the statements
+//! (`ddl::changefeeds`).
 
 pub(crate) mod capture;
 mod connect_schema;
@@ -16,11 +17,12 @@ mod copy;
 mod envelope;
 mod open_pack;
 mod progress;
+pub(crate) mod published;
 
 pub(crate) use self::connect_schema::key_schema;
 pub(crate) use self::copy::{pending_copy, run_step};
 pub(crate) use self::envelope::RowChange;
-pub(crate) use self::open_pack::OpenPack;
+pub(crate) use self::open_pack::OpenPacks;
 pub(crate) use self::progress::{KnownFeeds, Progress, Snapshot};
 use crate::catalog::Relation;
 

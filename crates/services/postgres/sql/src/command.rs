@@ -17,6 +17,7 @@ pub(crate) enum Command {
     CopyChangefeed(CopyStep),
     /// For the table with this number.
     ResetWitnesses(u32),
+    Replication(Box<sql_replication::ReplicationCommand>),
     /// No statement at all, which the extended protocol allows.
     Empty,
 }

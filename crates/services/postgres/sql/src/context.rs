@@ -180,6 +180,8 @@ pub(crate) struct Context {
     pub(crate) tally: Tally,
     /// Effects of all the session's transactions.
     pub(crate) effects_made: u64,
+    /// It has a replication connection, or has made a temporary slot. So it stays at its node.
+    pub(crate) is_replicating: bool,
     /// Why the cluster's permissions do not let the session write, if they do not.
     pub(crate) write_refusal: Option<Error>,
 }
@@ -241,6 +243,7 @@ impl Context {
             feeds: KnownFeeds::default(),
             tally: Tally::default(),
             effects_made: 0,
+            is_replicating: false,
             write_refusal: None,
         }
     }

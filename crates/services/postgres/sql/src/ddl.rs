@@ -21,6 +21,7 @@ mod inheritance;
 mod locked_tables;
 mod partitions;
 mod proofs;
+pub(crate) mod publications;
 mod rebuild;
 mod renames;
 mod routines;
@@ -171,6 +172,8 @@ fn define_type_or_code(context: &mut Context, definition: &Definition) -> Result
         Definition::AlterSearchConfiguration { name, change } => {
             search::alter(context, name, change)
         }
+        Definition::CreatePublication(create) => publications::create(context, create),
+        Definition::AlterPublication { name, change } => publications::alter(context, name, change),
         Definition::CreateRoutine(create) => routines::create(context, create),
         Definition::AlterRoutine { kind, routine, change } => {
             routines::alter(context, *kind, routine, change)

@@ -20,6 +20,7 @@ mod partitions;
 mod privileges;
 mod properties;
 pub(crate) mod quantified;
+mod replication;
 pub(crate) mod reshape;
 mod search;
 mod sequence;
@@ -134,6 +135,8 @@ pub(crate) fn needs_catalog(function: &Function) -> bool {
 /// Whether stored definitions may call it only from feature level 8 on.
 pub(crate) fn needs_level_8(function: &Function) -> bool {
     runs_statements(function)
+        || (is_among(function, &[replication::FUNCTIONS])
+            && function.name != "pg_relation_is_publishable")
         || extension_of(function).is_some_and(|name| OF_LEVEL_8.contains(&name))
 }
 
@@ -142,10 +145,11 @@ pub(crate) fn runs_statements(function: &Function) -> bool {
     is_among(function, &[large_objects::FUNCTIONS])
 }
 
-/// Whether it writes to topics or the keyspace, or stops other sessions.
+/// Whether it writes to topics or the keyspace, changes slots, or stops other sessions.
 pub(crate) fn reaches_outside(function: &Function) -> bool {
     matches!(function.name, "pg_cancel_backend" | "pg_terminate_backend")
         || is_among(function, &[effect::FUNCTIONS])
+        || function.name.contains("replication_slot")
 }
 
 /// Of two functions that fit a call equally well, it means the earlier one.
@@ -210,6 +214,7 @@ fn lists() -> Vec<&'static [Function]> {
         of_values(geometry::functions::OF_AREAS.as_flattened()),
         statistics::FUNCTIONS,
         log_position::FUNCTIONS,
+        replication::FUNCTIONS,
         transaction_ids::FUNCTIONS,
         standard::FUNCTIONS,
         of_values(fuzzy_match::FUNCTIONS),

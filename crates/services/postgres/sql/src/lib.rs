@@ -108,4 +108,5 @@ pub use step::{
 };
 pub use stored_tables::related_tables::{
     Family, database_named, database_numbers, database_rows, families, history_retention,
+    slot_bytes,
 };

@@ -125,6 +125,11 @@ pub trait Outside: Send + Sync {
         sessions.iter_mut().for_each(Activity::hide);
     }
 
+    /// Tells clusters apart.
+    fn cluster_id(&self) -> u64 {
+        0
+    }
+
     /// Since when this node has run, in microseconds since 1970.
     fn started_at(&self) -> i64 {
         0

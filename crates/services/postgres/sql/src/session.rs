@@ -22,6 +22,7 @@ pub(crate) mod prepared;
 mod prepared_transactions;
 mod procedure_run;
 pub(crate) mod program_changes;
+mod replication;
 mod shapes;
 mod shared_plans;
 pub(crate) mod statement_cache;
@@ -133,6 +134,8 @@ pub struct Session {
     imported: Option<Box<ImportedSnapshot>>,
     /// The same for [`Need::Past`].
     past_rows: Option<Box<Result<Option<crate::PastRows>, Error>>>,
+    /// Its connection also takes the commands of replication.
+    takes_replication: bool,
     /// The host has a deadline for the statement that runs.
     has_deadline: bool,
     /// The custom settings that existed when the last transaction began.
@@ -178,6 +181,7 @@ impl Session {
             index_build: None,
             imported: None,
             past_rows: None,
+            takes_replication: false,
             has_deadline: false,
             placeholders_before: LazySet::default(),
             offered_snapshot: None,
@@ -416,6 +420,7 @@ impl Session {
         self.copy_input.clear();
         (self.is_one_of_several, self.has_copied_in) = (false, false);
         self.task = Some(match request {
+            Request::Query { text } if self.takes_replication => Task::Text(text),
             Request::Query { text } => match self.shaped_portal(text) {
                 Ok(portal) => {
                     Task::Query { statements: VecDeque::new(), portal: Some(Box::new(portal)) }
@@ -606,7 +611,10 @@ impl Session {
                 Ok(*done == parts.len())
             }
             Task::Text(text) => {
-                let parsed = self.context.parse(text, self.context.syntax())?;
+                let parsed = match self.replication_command(text)? {
+                    Some(command) => vec![command],
+                    None => self.context.parse(text, self.context.syntax())?,
+                };
                 *task = self.parsed_query(parsed, std::mem::take(text).into());
                 Ok(false)
             }

@@ -36,6 +36,9 @@ pub(crate) const WORD_SIMILARITY: &str = "pg_trgm.word_similarity_threshold";
 pub(crate) const STRICT_WORD_SIMILARITY: &str = "pg_trgm.strict_word_similarity_threshold";
 
 pub(crate) const HISTORY_RETENTION: &str = "quorate.history_retention";
+pub(crate) const SLOT_LIMIT: &str = "max_slot_wal_keep_size";
+/// Settings that use the disks of all databases. Only a superuser's ALTER DATABASE sets them.
+pub(crate) const OF_DATABASES: [&str; 2] = [HISTORY_RETENTION, SLOT_LIMIT];
 const PLAN_CHOICE: &str = "quorate.plan";
 const REPEATABLE_READ: &str = "quorate.repeatable_read";
 
@@ -411,9 +414,17 @@ impl Settings {
     }
 }
 
-/// The error for [`HISTORY_RETENTION`] in a session or for a role.
-pub(crate) fn only_of_databases() -> Error {
-    let message = format!("parameter \"{HISTORY_RETENTION}\" can be set only by ALTER DATABASE");
+/// The bytes of a checked [`SLOT_LIMIT`], whose unit is the megabyte.
+pub(crate) fn read_slot_limit(value: &str) -> Option<u64> {
+    value
+        .trim()
+        .parse::<u64>()
+        .map_or_else(|_| kilobytes::bytes(value), |it| it.checked_mul(1 << 20))
+}
+
+/// The error for one of [`OF_DATABASES`] in a session or for a role.
+pub(crate) fn only_of_databases(name: &str) -> Error {
+    let message = format!("parameter \"{name}\" can be set only by ALTER DATABASE");
     Error::new(state::FEATURE_NOT_SUPPORTED, message)
 }
 

@@ -20,6 +20,7 @@ mod object_names;
 mod partitions;
 mod prepared_transactions;
 mod relations;
+mod replication;
 mod reuse;
 pub(crate) mod search;
 mod server;
@@ -199,6 +200,7 @@ fn rows(
         "pg_stat_ssl" => activity::encryption(context, &mut table)?,
         "pg_locks" => locks::rows(context, &catalog, &mut table)?,
         "pg_prepared_xacts" => prepared_transactions::rows(context, &mut table)?,
+        name if replication::has(name) => replication::rows(context, &catalog, &mut table)?,
         "pg_timezone_names" => server::time_zones(context, &mut table),
         "pg_timezone_abbrevs" => server::abbreviations(context, &mut table),
         "pg_available_extension_versions" => server::extension_versions(context, &mut table),

@@ -49,6 +49,7 @@ pub(crate) use updates::{Change, in_turn};
 use crate::bind::TableColumns;
 use crate::bind::definitions::bind_stored;
 use crate::catalog::{Constraint, ConstraintKind, Relation, RelationKind, TriggerEvent};
+use crate::changefeeds::published::Published;
 use crate::changefeeds::{RowChange, capture};
 use crate::context::Context;
 use crate::execute::evaluate::{evaluate, is_true};
@@ -87,6 +88,7 @@ pub(crate) struct TableWriter {
     /// Conditions of the views through which the rows come, by name.
     pub(crate) views: Vec<(String, Expr)>,
     belonging: Option<Belonging>,
+    published: Option<Published>,
     /// See [`Self::columns_read`].
     read: Option<Vec<bool>>,
 }
@@ -182,6 +184,10 @@ impl TableWriter {
         let belonging = table.partition.as_ref().map(|_| Belonging::of(context, table));
         let belonging = belonging.transpose()?;
         let triggers = Triggers::of(context, table)?;
+        let published = match table.published.is_empty() || parts.is_some() {
+            true => None,
+            false => Published::of(&*context.catalog()?, table),
+        };
         let table = table.clone();
         Ok(Self {
             table,
@@ -198,6 +204,7 @@ impl TableWriter {
             parent_layout: None,
             views: Vec::new(),
             belonging,
+            published,
             read: None,
         })
     }
@@ -378,7 +385,7 @@ impl TableWriter {
         self.queue_key_checks(&key, &row, None, context)?;
         self.write_witness(&key, context)?;
         self.put_row(key.clone(), &row, version, context)?;
-        capture::record(context, &self.table, &key, RowChange::Create(&row))?;
+        self.record(&key, RowChange::Create(&row), context)?;
         context.tally.of(self.table.oid).inserted += 1;
         context.note_written(&key)?;
         self.queue_references(&row, None, context)?;
@@ -387,6 +394,12 @@ impl TableWriter {
         }
         self.check_views(&row, context)?;
         Ok(row)
+    }
+
+    /// Passes a change to the table's changefeeds and publications.
+    fn record(&self, key: &[u8], change: RowChange<'_>, context: &mut Context) -> Result<()> {
+        capture::record(context, &self.table, key, change)?;
+        self.published.as_ref().map_or(Ok(()), |published| published.record(context, change))
     }
 
     /// Whether the table holds its rows itself, and has no triggers.
@@ -448,7 +461,7 @@ impl TableWriter {
         let stored = self.take_row("deleted", key, row, context)?;
         self.remove_entries(key, row, None, true, context)?;
         self.delete_row(key, &stored, context)?;
-        capture::record(context, &self.table, key, RowChange::Delete(row))?;
+        self.record(key, RowChange::Delete(row), context)?;
         context.tally.of(self.table.oid).deleted += 1;
         self.remove_witness(key, context)?;
         self.queue_referring(row, moved, context)?;

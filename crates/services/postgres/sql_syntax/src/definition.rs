@@ -5,6 +5,7 @@
 mod access;
 mod databases;
 mod grammar;
+mod publications;
 mod routines;
 mod search;
 mod tables;
@@ -13,6 +14,7 @@ mod user_types;
 pub use self::access::*;
 pub use self::databases::*;
 pub(crate) use self::grammar::parse;
+pub use self::publications::*;
 pub use self::routines::*;
 pub use self::search::*;
 pub use self::tables::*;
@@ -83,6 +85,11 @@ pub enum Definition {
     AlterSearchConfiguration {
         name: Name,
         change: SearchChange,
+    },
+    CreatePublication(CreatePublication),
+    AlterPublication {
+        name: Ident,
+        change: PublicationChange,
     },
     CreateRoutine(Box<CreateRoutine>),
     AlterRoutine {
@@ -170,6 +177,8 @@ impl Definition {
             Self::AlterCollation { .. } => "ALTER COLLATION",
             Self::CreateSearchConfiguration { .. } => "CREATE TEXT SEARCH CONFIGURATION",
             Self::AlterSearchConfiguration { .. } => ObjectKind::SearchConfiguration.alter_tag(),
+            Self::CreatePublication(_) => "CREATE PUBLICATION",
+            Self::AlterPublication { .. } => ObjectKind::Publication.alter_tag(),
             Self::CreateRoutine(create) if create.is_procedure => "CREATE PROCEDURE",
             Self::CreateRoutine(create) if create.aggregate.is_some() => "CREATE AGGREGATE",
             Self::CreateRoutine(_) => "CREATE FUNCTION",
@@ -220,6 +229,7 @@ pub enum ObjectKind {
     SearchConfiguration,
     Extension,
     Changefeed,
+    Publication,
     Database,
 }
 
@@ -257,6 +267,7 @@ impl ObjectKind {
             ],
             Self::Extension => ["extension", "ALTER EXTENSION", "DROP EXTENSION"],
             Self::Changefeed => ["changefeed", "ALTER CHANGEFEED", "DROP CHANGEFEED"],
+            Self::Publication => ["publication", "ALTER PUBLICATION", "DROP PUBLICATION"],
             Self::Database => ["database", "ALTER DATABASE", "DROP DATABASE"],
         }
     }

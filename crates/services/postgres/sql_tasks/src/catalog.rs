@@ -8,4 +8,5 @@ pub const DATABASES: DatabaseCatalog = DatabaseCatalog {
     rows: sql::database_rows,
     tenant_keys: sql::tenant_keys,
     retention: sql::history_retention,
+    slot_bytes: sql::slot_bytes,
 };

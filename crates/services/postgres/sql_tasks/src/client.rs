@@ -177,6 +177,9 @@ pub trait Client: Send {
         std::future::ready(ClusterActivity::default())
     }
 
+    /// Writes an audit event for what the session has done with a replication slot, or has tried.
+    fn audit(&self, _action: &str, _failure: Option<&Error>) {}
+
     /// Shows other sessions whether this one waits.
     fn show_waiting(&self, waits: bool);
 }

@@ -27,5 +27,5 @@ pub use feed_copier::{BudgetCheck, FeedCopier};
 pub use gateway::{Gateway, Loss, LostAnswer, Redirect, Report, gateway_loss, is_lost};
 pub use limits::PROBE_INTERVAL;
 pub use own_session::OwnSession;
-pub use runner::{Answered, SessionRunner, passed};
+pub use runner::{Answered, SessionRunner, passed, slot_error};
 pub use shared_locks::{SessionList, SharedLocks};

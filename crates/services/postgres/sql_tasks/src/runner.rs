@@ -17,6 +17,7 @@ mod past;
 mod placement;
 mod prepared;
 mod sequences;
+mod slots;
 mod transaction_ids;
 mod waits;
 
@@ -29,6 +30,7 @@ use crate::table_answers::NoSnapshot;
 use clocks::{LogIndex, Monotonic};
 use commits::{Commits, Sender};
 use mutants::{Bug, planted};
+pub use slots::slot_error;
 use sql::limits::SHORT_TURN;
 use sql::{
     Answer, Error, Interrupt, Interrupter, Locks, Need, Request, Session, Timeout,
@@ -83,6 +85,7 @@ pub struct SessionRunner {
     placement: placement::Placement,
     /// The id of the open transaction, with the session's own number for that transaction.
     transaction_id: Option<(i64, HeldId)>,
+    slots: slots::SessionSlots,
 }
 
 /// The request that the session works on.
@@ -135,6 +138,7 @@ impl SessionRunner {
             guest: None,
             placement: placement::Placement::default(),
             transaction_id: None,
+            slots: slots::SessionSlots::default(),
         }
     }
 

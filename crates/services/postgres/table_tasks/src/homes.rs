@@ -42,6 +42,8 @@ pub struct DatabaseCatalog {
     pub tenant_keys: fn(Arc<dyn RowSnapshot>, u32) -> Option<Vec<sql_transactions::TenantKey>>,
     /// The longest history that a database has asked for; zero if none has.
     pub retention: fn(Arc<dyn RowSnapshot>) -> Option<std::time::Duration>,
+    /// How many bytes of changes a slot of this database may retain.
+    pub slot_bytes: fn(Arc<dyn RowSnapshot>, u32) -> Option<u64>,
 }
 
 /// Whose commits a snapshot has to contain.

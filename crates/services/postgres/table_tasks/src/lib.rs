@@ -22,6 +22,7 @@ mod numbers;
 mod pledges;
 mod recovery;
 mod repair;
+mod replication;
 mod sequence_leader;
 mod sequences;
 mod settlement;
@@ -54,6 +55,7 @@ pub use outbox::{Notification, PendingCopy, last_rounds};
 pub use repair::{
     Findings, Forecast, Repair, RepairError, RepairOptions, TornTransactions, UnusedStorages,
 };
+pub use replication::{ChangeStream, HeldSlot};
 pub use settlement::{LastWaitReason, WaitReason};
 pub use sharding::balancer::{Families, Family, SpreadLimits};
 pub use sharding::shard_moves::NotMoved;
@@ -114,6 +116,7 @@ pub struct Tables {
     undelivered: Undelivered,
     holds: holds::Holds,
     transaction_ids: Mutex<transaction_ids::TransactionIds>,
+    trimmers: replication::trimmer::Trimmers,
 }
 
 /// A member that has all transactions that were acknowledged before it asked.
@@ -207,6 +210,7 @@ impl Tables {
             undelivered: Undelivered::default(),
             holds: holds::Holds::default(),
             transaction_ids: Mutex::default(),
+            trimmers: Default::default(),
         }
     }
 

@@ -198,3 +198,21 @@ const _: () = assert!(SIGN_TIMEOUT.as_secs() < RESERVING_TIMEOUT.as_secs());
 pub(crate) const ID_LEASE_PART: u32 = 40;
 /// Renewals of a transaction id in that time. A shorter transaction logs none.
 pub(crate) const ID_RENEWALS: u32 = 5;
+/// Least time between two reads of a change log, unless its reader is behind.
+pub(crate) const LOG_POLL: Duration = Duration::from_millis(20);
+/// How often an idle stream checks its slot.
+pub(crate) const STREAM_IDLE: Duration = Duration::from_secs(1);
+/// Bytes of the change log in one read of a stream.
+pub(crate) const STREAM_BATCH_BYTES: usize = 1 << 20;
+/// Most unconfirmed reads of a stream whose positions are kept. Further ones are joined.
+pub(crate) const BOUNDARIES_MAX: usize = 10_000;
+/// How often a slot is written while its reader confirms changes.
+pub(crate) const SLOT_SAVE_INTERVAL: Duration = Duration::from_millis(500);
+/// How often the lease of a slot is renewed within its length.
+pub(crate) const SLOT_RENEWALS: u32 = 5;
+/// How long a request waits for a slot's reader to leave.
+pub(crate) const SLOT_GRACE: Duration = Duration::from_secs(2);
+/// Rows of a change log that one commit deletes.
+pub(crate) const TRIMMED_KEYS: usize = 2_000;
+/// How often the leader looks at the slots of an empty change log.
+pub(crate) const IDLE_LOG_INTERVAL: Duration = Duration::from_secs(10);

@@ -83,6 +83,7 @@ pub(crate) async fn run((host, tables): (SharedHost, Arc<Tables>)) {
         tables.forget_idle_databases(host.now());
         let known = tables.known(&*host).await;
         stages.look(&host, &tables).await;
+        tables.trim_logs(&host);
         // Only a cluster with several groups has the others, and each member knows them.
         let Ok(Some(routes)) = known else { continue };
         let groups = routes.groups().to_vec();

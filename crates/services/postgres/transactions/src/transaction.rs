@@ -137,6 +137,13 @@ impl Transaction {
         }
     }
 
+    /// Its rows must get the commit's timestamp and lists of changes, even if the storage is new.
+    pub fn forget_new_storage(&mut self, storage: u32) {
+        if let Ok(place) = self.new_storages.binary_search(&storage) {
+            self.new_storages.remove(place);
+        }
+    }
+
     /// From now on, writes can be looked behind: see [`Transaction::scan_earlier`].
     pub fn keep_earlier(&mut self) {
         match self.earlier.last_mut() {

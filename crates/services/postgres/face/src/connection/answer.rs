@@ -92,6 +92,17 @@ impl Connection {
 impl Client for Connection {
     type Ended = Ended;
 
+    fn audit(&self, action: &str, failure: Option<&Error>) {
+        use node::audit::Outcome;
+        let (outcome, reason) =
+            failure.map_or((Outcome::Ok, ""), |it| (Outcome::Failed, &it.message));
+        self.actor().administered(
+            &format!("{action} in database {}", self.database),
+            outcome,
+            reason,
+        );
+    }
+
     async fn begin_answer(&mut self, status: TransactionStatus) -> Result<(), Ended> {
         self.answer = Answer { start: self.out.len(), ..Answer::default() };
         // An open transaction may need nothing from the host any more. It ends with the right to

@@ -54,7 +54,10 @@ impl Connection {
         }
         self.number_process().await?;
         self.show_login();
-        let session = self.new_session(runner, &startup.settings).await?;
+        let mut session = self.new_session(runner, &startup.settings).await?;
+        if startup.replicates {
+            session.allow_replication();
+        }
         let Answered { session, result } = runner.connect(self, session, now_micros()).await?;
         if let Err(error) = result {
             return Err(self.dismiss(error.code, &error.message).await);

@@ -206,6 +206,31 @@ pub(crate) fn put_copy_data(out: &mut BytesMut, data: &[u8]) {
     put(out, b'd', |out| out.put_slice(data));
 }
 
+/// XLogData. `now` is in microseconds since 2000.
+pub(crate) fn put_change(out: &mut BytesMut, message: &sql_replication::Message, now: i64) {
+    put(out, b'd', |out| {
+        out.put_u8(b'w');
+        out.put_u64(message.lsn.0);
+        out.put_u64(message.lsn.0);
+        out.put_i64(now);
+        out.put_slice(&message.content);
+    });
+}
+
+pub(crate) fn put_keepalive(
+    out: &mut BytesMut,
+    sent: sql_replication::Lsn,
+    now: i64,
+    wants_reply: bool,
+) {
+    put(out, b'd', |out| {
+        out.put_u8(b'k');
+        out.put_u64(sent.0);
+        out.put_i64(now);
+        out.put_u8(wants_reply.into());
+    });
+}
+
 pub(crate) fn put_error(out: &mut BytesMut, severity: Severity, error: &Error) {
     let severity = match severity {
         Severity::Error => "ERROR",

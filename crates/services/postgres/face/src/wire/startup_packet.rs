@@ -27,6 +27,8 @@ pub(crate) struct Startup {
     pub(crate) minor_version: u16,
     pub(crate) user: String,
     pub(crate) database: String,
+    /// It also sends the commands of logical replication.
+    pub(crate) replicates: bool,
     /// The other parameters, in their order.
     pub(crate) settings: Vec<(String, String)>,
     /// Options of the protocol itself. None is known.
@@ -62,9 +64,11 @@ impl Startup {
             match name.as_str() {
                 "user" => startup.user = value,
                 "database" => startup.database = value,
-                // A walsender of replication would be another protocol.
+                "replication" if value == "database" => startup.replicates = true,
                 "replication" if !["false", "off", "0", "no"].contains(&value.as_str()) => {
-                    return Err(Malformed("replication connections are not supported"));
+                    return Err(Malformed(
+                        "physical replication is not supported: use replication=database",
+                    ));
                 }
                 "replication" => {}
                 "options" => startup.settings.extend(command_line(&value)),
@@ -124,6 +128,6 @@ mod tests {
         assert!(packet(2 << 16, "user\0ann\0\0").is_err());
         assert!(packet(3 << 16, "database\0x\0\0").is_err());
         assert!(packet(3 << 16, "user\0ann\0").is_err(), "its end is missing");
-        assert!(packet(3 << 16, "user\0ann\0replication\0database\0\0").is_err());
+        assert!(packet(3 << 16, "user\0ann\0replication\0true\0\0").is_err());
     }
 }

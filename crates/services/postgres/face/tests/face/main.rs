@@ -12,6 +12,7 @@ mod notifications;
 mod outbox;
 mod past;
 mod prepared_transactions;
+mod replication;
 mod retries;
 mod roles;
 mod sessions;

@@ -228,7 +228,8 @@ impl ShardTable {
     }
 
     /// Whether transactions on these rows are this group's.
-    pub(crate) fn has(&self, span: &Span) -> bool {
+    #[must_use]
+    pub fn has(&self, span: &Span) -> bool {
         let is_here = |place: &Option<Place>| matches!(place, None | Some(Place::Here { .. }));
         self.is_empty()
             || self.pieces(span).iter().all(|(_, place)| is_here(place))

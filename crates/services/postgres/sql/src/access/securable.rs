@@ -14,7 +14,7 @@ pub(crate) struct Securable<'a> {
     /// What messages call its kind.
     pub(crate) noun: &'static str,
     pub(crate) name: &'a str,
-    /// `None` for a schema or database.
+    /// `None` for a schema, database or publication.
     pub(crate) schema: Option<u32>,
     pub(crate) access: &'a Access,
 }
@@ -61,6 +61,8 @@ impl Catalog {
         } else if let Some(one) = self.search_configurations.get(&oid) {
             let noun = "text search configuration";
             other(ObjectKind::Type, noun, one.name.as_str(), Some(one.schema), &one.access)
+        } else if let Some(one) = self.publications.get(&oid) {
+            other(ObjectKind::Type, "publication", one.name.as_str(), None, &one.access)
         } else {
             self.routines.get(&oid).map(|routine| routine.securable())
         }
@@ -68,7 +70,7 @@ impl Catalog {
 
     pub(crate) fn securable_oids(&self) -> impl Iterator<Item = u32> {
         let types = self.collations.keys().chain(self.enums.keys()).chain(self.domains.keys());
-        let types = self.search_configurations.keys().chain(types);
+        let types = self.search_configurations.keys().chain(self.publications.keys()).chain(types);
         let others = self.relations.keys().chain(self.routines.keys());
         self.schemas.keys().chain(types).chain(others).copied()
     }
@@ -98,6 +100,7 @@ impl Catalog {
                 .collect(),
             changed(&before.collations, &self.collations),
             changed(&before.search_configurations, &self.search_configurations),
+            changed(&before.publications, &self.publications),
             changed(&before.enums, &self.enums),
             changed(&before.domains, &self.domains),
             changed(&before.relations, &self.relations),
@@ -126,6 +129,8 @@ impl Catalog {
             Arc::make_mut(collation).access = access;
         } else if let Some(configuration) = self.search_configurations.get_mut(&oid) {
             Arc::make_mut(configuration).access = access;
+        } else if let Some(publication) = self.publications.get_mut(&oid) {
+            Arc::make_mut(publication).access = access;
         } else if let Some(routine) = self.routines.get_mut(&oid) {
             Arc::make_mut(routine).access = access;
         }

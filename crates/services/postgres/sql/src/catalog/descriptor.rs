@@ -7,6 +7,7 @@ use sql_types::value::key_encoding::KeyFormat;
 use super::Changefeed;
 use super::memo::Memo;
 use super::partition::{Partition, Partitioning};
+use super::publication::ReplicaIdentity;
 use super::routine::Trigger;
 use crate::access::{Access, RowSecurity};
 
@@ -75,6 +76,11 @@ pub(crate) struct Relation {
     pub(crate) triggers: Vec<Trigger>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) changefeeds: Vec<Changefeed>,
+    /// The publications that have it, ascending. From feature level 8, as the next field.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) published: Vec<u32>,
+    #[serde(default, skip_serializing_if = "ReplicaIdentity::is_default")]
+    pub(crate) replica_identity: ReplicaIdentity,
     /// DISABLE TRIGGER ALL: foreign keys, its own or to it, that writers of this table ignore.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) disabled_references: Vec<u32>,
@@ -519,6 +525,8 @@ impl Relation {
             constraints: Vec::new(),
             triggers: Vec::new(),
             changefeeds: Vec::new(),
+            published: Vec::new(),
+            replica_identity: ReplicaIdentity::Default,
             disabled_references: Vec::new(),
             query: None,
             sequence: None,

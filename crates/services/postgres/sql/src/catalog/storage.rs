@@ -18,6 +18,7 @@ use super::change_log::ChangeLog;
 use super::collations::{Collation, keep_byte_order_in};
 use super::databases::{DEFAULT_DATABASE, TEMPLATE_DATABASE};
 use super::origin::Origin;
+use super::publication::Publication;
 use super::search::SearchConfiguration;
 use super::{
     Catalog, CatalogCache, Descriptors, Difference, Domain, Enum, Extension, Index, Link, PUBLIC,
@@ -108,6 +109,7 @@ enum Descriptor {
     Domain(Domain),
     Collation(Collation),
     SearchConfiguration(SearchConfiguration),
+    Publication(Publication),
     DefaultPrivileges(DefaultPrivileges),
     Origin(Origin),
 }
@@ -145,6 +147,7 @@ impl Descriptor {
             | Self::Domain(_)
             | Self::Collation(_)
             | Self::SearchConfiguration(_)
+            | Self::Publication(_)
             | Self::Origin(_)
             | Self::DefaultPrivileges(_) => false,
         }
@@ -275,6 +278,7 @@ impl Catalog {
             Descriptor::SearchConfiguration(entry) => {
                 self.search_configurations.insert(entry.oid, Arc::new(entry));
             }
+            Descriptor::Publication(one) => _ = self.publications.insert(one.oid, Arc::new(one)),
             Descriptor::Collation(entry) => _ = self.collations.insert(entry.oid, Arc::new(entry)),
         }
         Ok(())
@@ -296,6 +300,7 @@ impl Catalog {
         add(&mut self.routines, &other.routines, oid);
 
         add(&mut self.domains, &other.domains, oid);
+        add(&mut self.publications, &other.publications, oid);
         add(&mut self.collations, &other.collations, oid);
         add(&mut self.search_configurations, &other.search_configurations, oid);
         self.extensions.extend(other.extensions.get(&oid).map(|one| (oid, one.clone())));
@@ -312,6 +317,7 @@ impl Catalog {
         self.routines.remove(&oid);
         self.extensions.remove(&oid);
         self.domains.remove(&oid);
+        self.publications.remove(&oid);
         self.collations.remove(&oid);
         self.search_configurations.remove(&oid);
         self.default_privileges.remove(&oid);
@@ -513,6 +519,9 @@ fn changes(before: &Catalog, after: &Catalog) -> Vec<(u32, Option<Descriptor>)> 
         [&before.search_configurations, &after.search_configurations],
         |one| Descriptor::SearchConfiguration(one.clone()),
     );
+    add_shared(&mut changes, [&before.publications, &after.publications], |one| {
+        Descriptor::Publication(one.clone())
+    });
     let mut add = |oid, descriptor| changes.push((oid, Some(descriptor)));
     for (oid, defaults) in &after.default_privileges {
         if before.default_privileges.get(oid) != Some(defaults) {
@@ -532,7 +541,8 @@ fn numbers(catalog: &Catalog) -> impl Iterator<Item = &u32> {
     let types = catalog.enums.keys().chain(catalog.domains.keys());
     let others = catalog.routines.keys().chain(catalog.extensions.keys());
     let others = others.chain(catalog.default_privileges.keys()).chain(catalog.collations.keys());
-    let others = others.chain(catalog.search_configurations.keys());
+    let others =
+        others.chain(catalog.search_configurations.keys()).chain(catalog.publications.keys());
     let others = others.chain(catalog.origin.as_ref().map(|origin| &origin.oid));
     catalog.schemas.keys().chain(catalog.relations.keys()).chain(types).chain(others)
 }

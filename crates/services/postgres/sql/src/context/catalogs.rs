@@ -162,6 +162,7 @@ impl Context {
             crate::ddl::follow_partitions(context, &before, after)?;
             Ok(result)
         })?;
+        crate::ddl::publications::settle_publications(self, &before, &mut after)?;
         crate::ddl::access::settle(self, &before, &mut after)?;
         crate::ddl::check_changefeeds(&before, &after)?;
         crate::ddl::check_system_row_types(self, &before, &after)?;

@@ -5,7 +5,7 @@ use sql_transactions::{Check, Savepoint as Written, Transaction};
 
 use super::Context;
 use super::dependencies::DependencyMark;
-use crate::changefeeds::OpenPack;
+use crate::changefeeds::OpenPacks;
 use crate::sequences::sequence_key;
 use crate::settings::Isolation;
 use crate::write::{AfterMark, DeferredMark};
@@ -15,7 +15,7 @@ use crate::write::{AfterMark, DeferredMark};
 #[derive(Clone, Default)]
 pub(crate) struct Savepoint {
     written: Written,
-    open_pack: OpenPack,
+    open_packs: OpenPacks,
     pub(super) dependencies: DependencyMark,
     deferred: DeferredMark,
     new_keys: usize,
@@ -48,7 +48,7 @@ impl Context {
     pub(crate) fn savepoint(&self) -> Savepoint {
         Savepoint {
             written: self.written_so_far(),
-            open_pack: self.transaction.open_pack.clone(),
+            open_packs: self.transaction.open_packs.clone(),
             dependencies: self.dependency_mark(),
             deferred: self.transaction.deferred.mark(),
             new_keys: self.locks.new_keys(),
@@ -71,7 +71,7 @@ impl Context {
         if self.transaction.isolation == Isolation::ReadCommitted {
             self.forget_dependencies_since(&savepoint.dependencies);
         }
-        self.transaction.open_pack.clone_from(&savepoint.open_pack);
+        self.transaction.open_packs.clone_from(&savepoint.open_packs);
         self.transaction.deferred.go_back_to(&savepoint.deferred);
         self.locks.set_new_keys(savepoint.new_keys);
         self.transaction.destructive.truncate(savepoint.destructive);

@@ -1,7 +1,6 @@
 //! Spilling: keeps what a transaction and its statement have written within their memory.
 
 use bytes::Bytes;
-use outbox::FeedRecord;
 use sql_transactions::{Bulk, KeySet, Phase, Transaction};
 use sql_types::error::{Error, state};
 
@@ -61,18 +60,6 @@ impl Context {
                 .into());
         }
         Ok(())
-    }
-
-    /// Writes the open pack as a row. Must come before the commit.
-    pub(crate) fn close_pack(&mut self) {
-        let pack = std::mem::take(&mut self.transaction.open_pack);
-        if pack.bytes() == 0 {
-            return;
-        }
-        self.effects_made += 1;
-        let (key, row) =
-            FeedRecord::pack(&pack.records(), self.session_number(), self.effects_made);
-        self.transaction.rows.as_mut().expect("a transaction has made the records").put(key, row);
     }
 
     /// See [`Transaction::take_bulk`].

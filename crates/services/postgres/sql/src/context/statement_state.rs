@@ -27,6 +27,7 @@ pub(crate) struct StatementState {
     pub(crate) after: AfterTriggers,
     /// What became of the rows that the host was to move.
     pub(crate) moved: Option<Result<(), Error>>,
+    pub(crate) slots: super::effects::slots::SlotAnswers,
     pub(crate) gathered: Gathered,
     /// Rows that it has written.
     pub(super) written: KeySet,
@@ -48,6 +49,7 @@ impl StatementState {
     pub(super) fn begin(&mut self, now: i64) {
         (self.start, self.slept_micros, self.first_clock_reading) = (now, 0, None);
         (self.gathered, self.activity) = (Gathered::default(), None);
+        self.slots = Default::default();
         self.run = Run::default();
     }
 

@@ -11,7 +11,7 @@ use super::dependencies::CommitDependencies;
 use super::locking::LockManager;
 use super::other_changes::Base;
 use crate::access::AccountChange;
-use crate::changefeeds::OpenPack;
+use crate::changefeeds::OpenPacks;
 use crate::context::large_objects::descriptors::Descriptors;
 use crate::ddl::DatabaseCopy;
 use crate::outcome::Result;
@@ -56,8 +56,10 @@ pub(crate) struct TransactionState {
     pub(crate) new_counts: Vec<u32>,
     /// What the host does once it is committed.
     pub(crate) account_changes: Vec<AccountChange>,
-    /// Records of changefeeds that are not among its writes yet.
-    pub(crate) open_pack: OpenPack,
+    /// New keys of updated rows whose insertion is still to be published: see `write::updates`.
+    pub(crate) late_inserts: std::collections::BTreeSet<bytes::Bytes>,
+    /// Records of changefeeds and published changes that are not among its writes yet.
+    pub(crate) open_packs: OpenPacks,
     /// One of its statements is a DELETE.
     pub(crate) deletes: bool,
     /// One of its updates has given a row another key. A rollback to a savepoint keeps this.
@@ -157,6 +159,14 @@ impl TransactionState {
 }
 
 impl Context {
+    /// Reads on in another snapshot, whatever the isolation. The transaction has written nothing.
+    pub(crate) fn replace_snapshot(&mut self, snapshot: Arc<dyn RowSnapshot>) {
+        self.transaction.rows = None;
+        self.transaction.forget_snapshot();
+        self.provide_snapshot(snapshot);
+        self.transaction.is_snapshot_used = true;
+    }
+
     /// Whether a later statement or the commit depends on a snapshot that the transaction has had.
     pub(crate) fn needs_earlier_snapshots(&self) -> bool {
         let state = &self.transaction;

@@ -291,6 +291,7 @@ impl Context {
                 self.widen_for_grants();
             }
             Answer::TransactionId(id) => self.transaction.id = Some(id),
+            Answer::Slots(answer) => self.statement.slots.provide(*answer),
             Answer::Activity(activity) => self.statement.activity = Some(Arc::new(*activity)),
             Answer::Statistics(request, others) => self.note_gathered(*request, others),
             Answer::Moved(outcome) => self.statement.moved = Some(outcome.map_err(|error| *error)),

@@ -195,6 +195,7 @@ fn resolve(context: &mut Context, object: &ObjectRef) -> Result<Option<u32>> {
         ObjectRef::Collation(name) => {
             crate::bind::Binder::new(context, Vec::new()).collation_named(&names::parts(name))?
         }
+        ObjectRef::Publication(name) => super::publications::find(context, name)?.oid,
         ObjectRef::SearchConfiguration(name) => super::search::find(context, name)?.oid(),
         ObjectRef::Database(_) | ObjectRef::LargeObject(_) => return Ok(None),
     };

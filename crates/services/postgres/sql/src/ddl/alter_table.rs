@@ -236,6 +236,9 @@ pub(super) fn operate(
             triggers::switch(relation, named, *disabled)?;
             triggers::switch_references(context, catalog, relation, named, *disabled)
         }
+        TableChange::ReplicaIdentity(identity) => {
+            super::publications::set_identity(context, relation, identity)
+        }
         TableChange::Owner(role) => access::set_table_owner(context, catalog, relation, role),
         TableChange::SetParameters(given) if relation.is_view() => {
             views::set_view_options(context, relation, given, given)

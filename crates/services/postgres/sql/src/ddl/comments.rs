@@ -66,6 +66,7 @@ fn of_named(
         ObjectKind::Type | ObjectKind::Domain => user_types::comment(context, name, comment),
         ObjectKind::Collation => collations::comment(context, name, comment),
         ObjectKind::SearchConfiguration => super::search::comment(context, name, comment),
+        ObjectKind::Publication => super::publications::comment(context, name, comment),
         ObjectKind::Extension => extensions::comment(context, name, comment),
         ObjectKind::Database => Ok(()),
         ObjectKind::Changefeed => Err(Error::unsupported("COMMENT ON CHANGEFEED").into()),

@@ -14,7 +14,7 @@ use crate::catalog::number_blocks::NumberBlocks;
 use crate::catalog::origin::TEMPLATES_LEVEL;
 use crate::context::Context;
 use crate::outcome::{Result, refuse};
-use crate::settings::{HISTORY_RETENTION, only_of_databases};
+use crate::settings::{OF_DATABASES, only_of_databases};
 use sql_rows::limits::HOMES_LEVEL;
 use sql_transactions::Home;
 
@@ -81,6 +81,7 @@ fn change_list(context: &mut Context, change: &DatabaseChange) -> Result<()> {
                 return refuse(state::WRONG_OBJECT_TYPE, "cannot drop a template database");
             }
             context.refuse_if_prepared_in(oid, name)?;
+            super::publications::drop_slots_and_log(context, oid, name)?;
             clear(context, oid)?;
             databases.remove(oid);
             context.change_directory(|directory| _ = directory.databases.remove(&oid))?;
@@ -192,13 +193,12 @@ fn set(
         SettingChange::ResetAll => (None, None),
     };
     key.iter().zip(&value).try_for_each(|(key, value)| context.check_setting(key, value))?;
-    if key.as_deref() == Some(HISTORY_RETENTION) && value.is_some() {
+    if let Some(name) = key.as_deref().filter(|key| OF_DATABASES.contains(key) && value.is_some()) {
         if role.is_some() {
-            return Err(only_of_databases().into());
+            return Err(only_of_databases(name).into());
         }
-        // Old row versions use the disks of all databases.
         if !context.principal()?.attributes.superuser {
-            let message = format!("permission denied to set parameter \"{HISTORY_RETENTION}\"");
+            let message = format!("permission denied to set parameter \"{name}\"");
             return refuse(state::INSUFFICIENT_PRIVILEGE, message);
         }
     }

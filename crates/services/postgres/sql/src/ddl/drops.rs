@@ -33,6 +33,9 @@ pub(super) fn run(context: &mut Context, statement: &DropObjects) -> Result<()> 
         ObjectKind::Changefeed => {
             each.try_for_each(|name| changefeeds::drop_named(context, name, if_exists))
         }
+        ObjectKind::Publication => {
+            each.try_for_each(|name| super::publications::drop(context, name, if_exists))
+        }
         ObjectKind::SearchConfiguration => {
             each.try_for_each(|name| super::search::drop(context, name, if_exists))
         }
@@ -713,6 +716,7 @@ pub(super) fn truncate(context: &mut Context, truncate: &Truncate) -> Result<()>
         tables.iter().filter_map(|one| catalog.relation(one.oid).cloned()).collect();
     tables.iter().try_for_each(|table| changefeeds::before_truncate(context, table))?;
     remove_rows(context, &tables)?;
+    crate::changefeeds::published::truncate(context, &tables, truncate)?;
     // Writers come to the tables first, and so does the lock.
     if truncate.restarts_identity {
         for relation in catalog.relations.with_any(tables.iter().map(|it| Link::SequenceOf(it.oid)))

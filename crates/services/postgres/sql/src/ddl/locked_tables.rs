@@ -22,10 +22,16 @@ use crate::partitions::ancestors;
 pub(crate) fn lock_changed(context: &mut Context, before: &Catalog, after: &Catalog) -> Result<()> {
     let (mut changed, mut parents) = (Vec::new(), BTreeSet::new());
     let differences = differences(&before.relations, &after.relations);
+    // PostgreSQL publishes tables beside their writers. If busy ones leave no gap, theirs are
+    // therefore the transactions that run again.
+    let passes_writers = differences.len() > 1 && !context.locker().may_yield_tables();
     for (old, new) in differences.iter().filter_map(|one| Some((one.old?, one.new))) {
         let mode = match new {
             // Its numbers stay unique whatever its name and owner are.
             new if old.sequence.is_some() && !counts_otherwise(old, new) => continue,
+            Some(new) if passes_writers && differs_only_in_publications(old, new) => {
+                TableMode::Commits
+            }
             Some(new) if has_same_rows(old, new) => TableMode::Share,
             _ => TableMode::Exclusive,
         };
@@ -163,18 +169,25 @@ fn referred(constraint: &Constraint) -> Option<u32> {
     }
 }
 
-/// Whether a table differs only in indexes, triggers, changefeeds and foreign keys, so that its
-/// rows can be locked and referred to meanwhile.
+/// Whether a table differs only in indexes, triggers, changefeeds, publications and foreign keys,
+/// so that its rows can be locked and referred to meanwhile.
 fn has_same_rows(old: &Relation, new: &Relation) -> bool {
     let form = |table: &Relation| {
         let mut table = table.clone();
         (table.indexes, table.triggers, table.witness) = (Vec::new(), Vec::new(), None);
         (table.lacks_witnesses, table.disabled_references) = (false, Vec::new());
         table.changefeeds.clear();
+        table.published.clear();
         table.constraints.retain(|constraint| referred(constraint).is_none());
         serde_json::to_vec(&table).ok()
     };
     old.has_rows() && form(old) == form(new)
+}
+
+fn differs_only_in_publications(old: &Relation, new: &Relation) -> bool {
+    let as_before = || Relation { published: old.published.clone(), ..new.clone() };
+    old.published != new.published
+        && serde_json::to_vec(old).ok() == serde_json::to_vec(&as_before()).ok()
 }
 
 /// Whether a sequence stays, and gives other numbers than it would have.

@@ -125,8 +125,6 @@ pub(super) static FUNCTIONS: &[Function] = &[
     function("pg_get_statisticsobjdef_columns", &[OID], TEXT, |_, _, _| Ok(Datum::Null)).stable(),
     function("pg_get_ruledef", &[OID, BOOL], TEXT, |_, _, _| Ok(Datum::Null)).stable(),
     function("pg_get_partkeydef", &[OID], TEXT, |c, a, _| partition_keys(c, a)).stable(),
-    function("pg_relation_is_publishable", &[REGCLASS], BOOL, |_, _, _| Ok(Datum::Bool(true)))
-        .stable(),
     function("obj_description", &[OID], TEXT, |c, a, _| description(c, &a[0], 0)).stable(),
     function("obj_description", &[OID, NAME], TEXT, |c, a, _| description_in(c, a)).stable(),
     function("col_description", &[OID, INT4], TEXT, |c, a, _| {
@@ -281,6 +279,7 @@ fn description(context: &mut Context, value: &Datum, column: i64) -> Result<Datu
         _ if catalog.enums.contains_key(&oid) => catalog.enums[&oid].comment.clone(),
         _ if catalog.domains.contains_key(&oid) => catalog.domains[&oid].comment.clone(),
         _ if catalog.collations.contains_key(&oid) => catalog.collations[&oid].comment.clone(),
+        _ if let Some(found) = catalog.publications.get(&oid) => found.comment.clone(),
         _ if let Some(found) = catalog.search_configurations.get(&oid) => found.comment.clone(),
         _ if catalog.routines.contains_key(&oid) => {
             catalog.routines.get(&oid).and_then(|routine| routine.comment.clone())

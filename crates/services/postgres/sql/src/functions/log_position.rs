@@ -1,7 +1,8 @@
 //! What monitoring tools ask about PostgreSQL's write-ahead log.
 //!
 //! The position is the timestamp of the statement's snapshot, which grows with commits and counts
-//! no bytes. Each node answers as a primary with one empty segment file.
+//! no bytes. From its first publication on, a database counts the bytes of its change log instead.
+//! Each node answers as a primary with one empty segment file.
 
 use std::sync::Arc;
 
@@ -36,9 +37,7 @@ fn segments() -> Datum {
 }
 
 fn current(context: &mut Context, _: &[Datum], _: &Signature) -> Result<Datum> {
-    context.require_wide()?;
-    context.check_snapshot()?;
-    Ok(of_number(context.transaction()?.timestamp().0))
+    Ok(of_number(context.end_of_log()?.0))
 }
 
 fn difference(_: &mut Context, positions: &[Datum], _: &Signature) -> Result<Datum> {

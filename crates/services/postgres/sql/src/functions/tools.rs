@@ -65,6 +65,11 @@ pub(super) fn record_fields(name: &str) -> Option<Arc<[(String, DataType)]>> {
     Some(match name {
         "sequence_state" => fields(&[("last_value", INT8), ("log_cnt", INT8), ("is_called", BOOL)]),
         "pg_ls_waldir" => fields(&[("name", TEXT), ("size", INT8), ("modification", TIMESTAMPTZ)]),
+        "pg_create_logical_replication_slot" => fields(&[("slot_name", NAME), ("lsn", PG_LSN)]),
+        "pg_replication_slot_advance" => fields(&[("slot_name", NAME), ("end_lsn", PG_LSN)]),
+        "pg_get_publication_tables" => {
+            fields(&[("pubid", OID), ("relid", OID), ("attrs", INT2VECTOR), ("qual", PG_NODE_TREE)])
+        }
         "pg_partition_tree" => fields(&[
             ("relid", REGCLASS),
             ("parentrelid", REGCLASS),

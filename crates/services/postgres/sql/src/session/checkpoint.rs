@@ -174,6 +174,7 @@ impl Session {
         let is_pinned = !context.temporary_rows.is_empty()
             || !context.temporary.is_empty()
             || context.is_listening()
+            || context.is_replicating
             || context.portals.values().any(|portal| portal.held)
             || context.locks.counts_session_locks()
             || context.statements.has_unsaved();

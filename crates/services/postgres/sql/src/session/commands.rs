@@ -47,6 +47,7 @@ impl Session {
                 // Unlike an empty statement, it runs again after a conflict and reserves its rows.
                 Ok(Running::Complete("COPY".to_owned()))
             }
+            Command::Replication(command) => self.run_replication(command),
             Command::ResetWitnesses(table) => {
                 ddl::reset_witnesses(&mut self.context, *table).map(|()| Running::Empty)
             }
@@ -212,8 +213,10 @@ impl Session {
         value: Option<String>,
         local: bool,
     ) -> Result<()> {
-        if value.is_some() && name.eq_ignore_ascii_case(crate::settings::HISTORY_RETENTION) {
-            return Err(crate::settings::only_of_databases().into());
+        if value.is_some()
+            && crate::settings::OF_DATABASES.iter().any(|it| name.eq_ignore_ascii_case(it))
+        {
+            return Err(crate::settings::only_of_databases(name).into());
         }
         let mut settings = self.context.settings.clone();
         match &value {

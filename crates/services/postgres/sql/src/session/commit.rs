@@ -131,7 +131,7 @@ impl Session {
                 })?;
                 self.context.end_attempts(true);
             }
-            self.context.close_pack();
+            self.context.close_packs();
             self.add_prepared_record()?;
             self.context.check_locks_of_replay()?;
             self.context.locker().check_guard()?;

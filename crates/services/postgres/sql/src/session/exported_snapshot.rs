@@ -73,14 +73,20 @@ impl Context {
     pub(crate) fn export_snapshot(&mut self) -> Result<String> {
         self.refuse_in_past("pg_export_snapshot()")?;
         self.require_wide()?;
+        let at = self.transaction()?.timestamp();
+        self.transaction.has_exported = true;
+        Ok(self.snapshot_identifier(at))
+    }
+
+    /// The identifier of the database's snapshot at this timestamp.
+    pub(crate) fn snapshot_identifier(&self, at: Timestamp) -> String {
         let exported = Exported {
-            at: self.transaction()?.timestamp(),
+            at,
             database: self.known_catalog.database,
             is_serializable: self.transaction.isolation == Isolation::Serializable,
             is_read_only: self.transaction.read_only,
         };
-        self.transaction.has_exported = true;
-        Ok(exported.identifier())
+        exported.identifier()
     }
 }
 

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use sql_replication::{SlotAnswer, SlotRequest};
 use sql_rows::{Commit, GroupId, PledgeName, Span, Timestamp};
 use sql_transactions::{Bulk, RowSnapshot, SequenceAnswer, SequenceRequest};
 
@@ -43,6 +44,8 @@ pub enum Need {
     Statistics(Box<StatisticsRequest>),
     /// Collect what the sessions of all nodes do, and answer with [`Answer::Activity`].
     Activity,
+    /// Do this with replication slots, and answer with [`Answer::Slots`].
+    Slots(Box<SlotRequest>),
     /// Wait for so long.
     Sleep { micros: u64 },
     /// Wait for [`MEMORY_PAUSE_MILLIS`](crate::MEMORY_PAUSE_MILLIS), while other statements free
@@ -123,6 +126,7 @@ pub enum Answer {
     Moved(Result<(), Box<Error>>),
     Statistics(Box<StatisticsRequest>, OtherNodes),
     Activity(Box<ClusterActivity>),
+    Slots(Box<Result<SlotAnswer, Box<Error>>>),
     /// The statement may not wait in place, and fails with this.
     Refused(Box<Error>),
 }

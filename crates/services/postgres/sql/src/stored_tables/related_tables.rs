@@ -10,7 +10,7 @@ use crate::catalog::databases::Databases;
 use crate::catalog::number_blocks;
 use crate::catalog::{Catalog, ConstraintKind, load};
 use crate::outcome::Result;
-use crate::settings::{HISTORY_RETENTION, read_duration};
+use crate::settings::{HISTORY_RETENTION, SLOT_LIMIT, read_duration, read_slot_limit};
 use sql_transactions::DatabaseRows;
 
 /// A table with its indexes, and all tables that foreign keys connect with it: the numbers of their
@@ -34,6 +34,14 @@ pub fn history_retention(snapshot: Arc<dyn RowSnapshot>) -> Option<Duration> {
     let wanted =
         |(database, _)| read_duration(databases.settings_of(database, "").get(HISTORY_RETENTION)?);
     Some(Duration::from_millis(databases.all().filter_map(wanted).max().unwrap_or(0)))
+}
+
+/// How many bytes of changes a slot of a database may retain. `None` if that cannot be read now.
+pub fn slot_bytes(snapshot: Arc<dyn RowSnapshot>, database: u32) -> Option<u64> {
+    let databases = Databases::load(&mut Transaction::new(snapshot), Check::Never).ok()?;
+    let own =
+        databases.settings_of(database, "").get(SLOT_LIMIT).and_then(|it| read_slot_limit(it));
+    Some(own.unwrap_or(sql_replication::limits::RETAINED_BYTES))
 }
 
 /// The rows of one database. `None` if its catalog cannot be read now.

@@ -40,14 +40,9 @@ pub(super) fn complete(context: &mut Context, catalog: &Catalog, table: &mut Tab
             let is_own = oid >= FIRST_STORAGE || oid == PUBLIC;
             Some(owners.of(catalog.securable(oid).filter(|_| is_own)?, true))
         }),
-        "pg_collation" => table.fill(["oid"], ["collowner"], |[oid]| {
-            let [owner, _] = owners.of(catalog.securable(oid)?, false);
-            Some([owner])
-        }),
-        "pg_ts_config" => table.fill(["oid"], ["cfgowner"], |[oid]| {
-            let [owner, _] = owners.of(catalog.securable(oid)?, false);
-            Some([owner])
-        }),
+        "pg_collation" => fill_owners(catalog, &mut owners, table, "collowner"),
+        "pg_publication" => fill_owners(catalog, &mut owners, table, "pubowner"),
+        "pg_ts_config" => fill_owners(catalog, &mut owners, table, "cfgowner"),
         "pg_proc" => table.fill(["oid"], ["proowner", "proacl"], |[oid]| {
             Some(owners.of(catalog.routines.get(&oid)?.securable(), true))
         }),
@@ -317,4 +312,17 @@ fn describe(class: u32, oid: u32, comment: Option<&String>, table: &mut Table) {
         let description = ("description", Datum::text(comment));
         table.add(&[("objoid", number(oid)), ("classoid", number(class)), description]);
     }
+}
+
+/// For objects without privileges.
+fn fill_owners<'a>(
+    catalog: &'a Catalog,
+    owners: &mut Owners<'a>,
+    table: &mut Table,
+    column: &'static str,
+) {
+    table.fill(["oid"], [column], |[oid]| {
+        let [owner, _] = owners.of(catalog.securable(oid)?, false);
+        Some([owner])
+    });
 }

@@ -54,6 +54,13 @@ pub(super) fn indexes(context: &mut Context, catalog: &Catalog, table: &mut Tabl
                 ("indisexclusion", Datum::Bool(index.excludes)),
                 ("indnullsnotdistinct", Datum::Bool(index.nulls_not_distinct)),
                 ("indisprimary", Datum::Bool(index.is_declared_primary())),
+                (
+                    "indisreplident",
+                    Datum::Bool(
+                        relation.replica_identity
+                            == crate::catalog::publication::ReplicaIdentity::Index(index.oid),
+                    ),
+                ),
                 ("indimmediate", Datum::Bool(!index.deferrable)),
                 (
                     "indisvalid",

@@ -141,7 +141,14 @@ fn class(
         ("relchecks", int(checks.count())),
         ("relispartition", Datum::Bool(relation.partition.is_some())),
         ("relpartbound", optional(partitions::bound(catalog, relation, forms))),
-        ("relreplident", letter(if relation.has_rows() { 'd' } else { 'n' })),
+        (
+            "relreplident",
+            letter(if relation.has_rows() {
+                relation.replica_identity.letter().into()
+            } else {
+                'n'
+            }),
+        ),
         ("relispopulated", Datum::Bool(!relation.is_unpopulated)),
         ("reloptions", options(&relation.options)),
     ]);
@@ -413,6 +420,9 @@ pub(super) fn descriptions(catalog: &Catalog, table: &mut Table) {
     }
     for configuration in catalog.search_configurations.values() {
         add(configuration.oid, super::search::PG_TS_CONFIG, 0, &configuration.comment);
+    }
+    for publication in catalog.publications.values() {
+        add(publication.oid, super::replication::PG_PUBLICATION, 0, &publication.comment);
     }
     for routine in catalog.routines.values() {
         add(routine.oid, PG_PROC, 0, &routine.comment);

@@ -117,7 +117,12 @@ impl IndexWriter {
     }
 
     /// `None` if a partial index leaves the row out. Not for inverted indexes.
-    fn entry(&self, row: &[Datum], place: &[u8], context: &mut Context) -> Result<Option<Entry>> {
+    pub(super) fn entry(
+        &self,
+        row: &[Datum],
+        place: &[u8],
+        context: &mut Context,
+    ) -> Result<Option<Entry>> {
         if self.leaves_out(row, context)? {
             return Ok(None);
         }
@@ -141,7 +146,7 @@ impl IndexWriter {
 }
 
 impl TableWriter {
-    fn primary(&self) -> Option<&IndexWriter> {
+    pub(super) fn primary(&self) -> Option<&IndexWriter> {
         self.indexes.iter().find(|writer| writer.index.primary)
     }
 

@@ -77,6 +77,7 @@ impl TableWriter {
             parent_layout: None,
             views,
             belonging: None,
+            published: None,
             read: _,
         } = self
         else {

@@ -4,7 +4,8 @@
 //! conditions can call functions that write: none runs while a row lacks entries.
 
 use bytes::{Buf, BufMut, Bytes};
-use sql_transactions::Phase;
+use sql_replication::Action;
+use sql_transactions::{Check, Phase};
 use sql_types::error::state;
 use sql_types::value::datum::Row;
 
@@ -299,8 +300,28 @@ impl TableWriter {
         if self.changes_record_key(change, context)? {
             capture::record(context, &self.table, &change.key, RowChange::Delete(&change.old))?;
         }
+        self.publish_update(change, moves, context)?;
         self.remove_entries(&change.key, &change.old, Some(&change.new), moves, context)?;
         if moves { Ok(()) } else { self.replace_row(change, &stored, context) }
+    }
+
+    /// A subscriber checks each row at once. So if another row of the statement still has the new
+    /// key, this one is deleted now, and inserted after all have left their keys.
+    fn publish_update(&self, change: &Change, moves: bool, context: &mut Context) -> Result<()> {
+        let (Some(published), Change { old, new, .. }) = (&self.published, change) else {
+            return Ok(());
+        };
+        if let Some(primary) = self.primary().filter(|_| moves)
+            && let Some(entry) = primary.entry(new, &[], context)?
+        {
+            let can_split = published.sends(Action::Insert) && published.sends(Action::Delete);
+            if can_split && context.get(&entry.key, Check::Never)?.is_some() {
+                context.transaction.late_inserts.insert(entry.key);
+                return published.record(context, RowChange::Delete(old));
+            }
+            context.transaction.late_inserts.remove(&entry.key);
+        }
+        published.record(context, RowChange::Update { old, new })
     }
 
     /// Whether changefeeds see a deletion and a new row. All deletions come first, or a tombstone
@@ -320,6 +341,11 @@ impl TableWriter {
             key = self.new_key(&change.new, context)?;
             self.write_witness(&key, context)?;
             context.note_written(&key)?;
+            if let Some(published) = &self.published
+                && context.transaction.late_inserts.remove(&key)
+            {
+                published.record(context, RowChange::Create(&change.new))?;
+            }
         }
         self.write_changed_entries(&key, change, context)?;
         let kept = (key == change.key).then_some(&change.old[..]);

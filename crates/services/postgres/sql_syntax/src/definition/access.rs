@@ -38,6 +38,7 @@ pub enum ObjectRef {
     Type(Name),
     Collation(Name),
     SearchConfiguration(Name),
+    Publication(String),
     Database(String),
     LargeObject(u32),
 }

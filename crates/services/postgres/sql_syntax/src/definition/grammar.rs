@@ -9,6 +9,7 @@ mod constraints;
 mod databases;
 mod indexes;
 mod objects;
+mod publications;
 mod roles;
 mod routines;
 mod search;
@@ -24,7 +25,7 @@ use crate::tree::{Ident, Name};
 use crate::{Error, Parser, Result};
 
 /// The kinds of objects that cannot be created, each as the tag of its DROP.
-const MISSING_KINDS: [&str; 20] = [
+const MISSING_KINDS: [&str; 19] = [
     "DROP ACCESS METHOD",
     "DROP CAST",
     "DROP CONVERSION",
@@ -35,7 +36,6 @@ const MISSING_KINDS: [&str; 20] = [
     "DROP OPERATOR CLASS",
     "DROP OPERATOR FAMILY",
     "DROP OPERATOR",
-    "DROP PUBLICATION",
     "DROP RULE",
     "DROP SERVER",
     "DROP SUBSCRIPTION",
@@ -148,6 +148,7 @@ fn create(parser: &mut Parser<'_>) -> Result<Definition> {
         "domain" => user_types::create_domain(parser),
         "collation" => user_types::create_collation(parser),
         "text" => search::create(parser),
+        "publication" => publications::create(parser),
         "role" | "user" | "group" => roles::create(parser),
         "policy" => access::create_policy(parser),
         "database" => databases::create(parser),
@@ -177,6 +178,7 @@ fn alter(parser: &mut Parser<'_>) -> Result<Definition> {
         Some(ObjectKind::Domain) => user_types::alter_domain(parser),
         Some(ObjectKind::Collation) => user_types::alter_collation(parser),
         Some(ObjectKind::SearchConfiguration) => search::alter(parser),
+        Some(ObjectKind::Publication) => publications::alter(parser),
         Some(ObjectKind::Database) => databases::alter(parser),
         Some(ObjectKind::Changefeed) => objects::alter_changefeed(parser),
         Some(kind @ ObjectKind::Extension) => Err(parser.unsupported(kind.alter_tag())),
@@ -244,8 +246,8 @@ fn missing_kind(parser: &mut Parser<'_>) -> Option<&'static str> {
 /// The error for a statement about one of `MISSING_KINDS`.
 fn missing(parser: &Parser<'_>, verb: &str, tag: &str) -> Error {
     let mut error = parser.unsupported(&tag.replacen("DROP", verb, 1));
-    if tag == "DROP PUBLICATION" {
-        error.hint = Some("CREATE CHANGEFEED sends the changes of a table to a topic.");
+    if tag == "DROP SUBSCRIPTION" {
+        error.hint = Some("`quorate import postgres` follows a publication of PostgreSQL.");
     }
     error
 }
@@ -269,6 +271,7 @@ fn object_kind(parser: &mut Parser<'_>) -> Option<ObjectKind> {
         "collation" => ObjectKind::Collation,
         "extension" => ObjectKind::Extension,
         "changefeed" => ObjectKind::Changefeed,
+        "publication" => ObjectKind::Publication,
         "database" => ObjectKind::Database,
         _ => return None,
     };

@@ -210,6 +210,7 @@ pub struct AlterTable {
 
 #[derive(Clone, Debug)]
 pub enum TableChange {
+    ReplicaIdentity(super::ReplicaIdentity),
     AddColumn {
         column: ColumnDef,
         if_not_exists: bool,

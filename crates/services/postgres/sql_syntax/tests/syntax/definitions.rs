@@ -60,7 +60,7 @@ fn what_is_not_implemented_names_its_feature_and_leaves_the_next_statement() {
         ("create operator === (function = f, leftarg = int)", "CREATE OPERATOR is"),
         ("create operator class c for type int using btree as storage int", "OPERATOR CLASS"),
         ("create rule r as on insert to t do (select 1; select 2)", "CREATE RULE"),
-        ("create publication p for all tables", "CREATE PUBLICATION"),
+        ("create subscription s connection '' publication p", "CREATE SUBSCRIPTION"),
         ("create trusted procedural language l handler h", "CREATE LANGUAGE"),
         ("create user mapping for ann server s", "CREATE USER MAPPING"),
         ("alter text search dictionary d (stopwords = english)", "TEXT SEARCH DICTIONARY"),

@@ -120,6 +120,7 @@ impl SessionRunner {
                 let others = Box::pin(client.ask_other_nodes(&request)).await;
                 return Ok(Answer::Statistics(request, others));
             }
+            Need::Slots(request) => return Ok(Box::pin(self.use_slots(client, *request)).await),
             Need::Activity => {
                 return Ok(Answer::Activity(Box::pin(client.cluster_activity()).await.into()));
             }

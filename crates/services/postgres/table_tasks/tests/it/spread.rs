@@ -15,6 +15,7 @@ use table_tasks::{
 const DATABASE: u32 = 5;
 const GROUPS: [GroupId; 3] = [FIRST, GroupId(FIRST.0 + 1), GroupId(FIRST.0 + 2)];
 const CATALOG: DatabaseCatalog = DatabaseCatalog {
+    slot_bytes: |_, _| None,
     numbers: |_| Some(vec![DATABASE]),
     retention: |_| Some(std::time::Duration::ZERO),
     rows: |_, database| {

@@ -155,6 +155,12 @@ impl Locker<'_> {
         self.take_tables(wanted, waits)
     }
 
+    /// Whether the statement can still give tables back to wait for another one. Otherwise it may
+    /// deadlock with writers of several of them.
+    pub(crate) fn may_yield_tables(&self) -> bool {
+        self.statement.tables.yields < TABLE_LOCK_YIELDS && self.unwinds()
+    }
+
     /// A run that has left locks for later counts only if it had them already.
     pub(super) fn lock_postponed_tables(&mut self) -> Result<()> {
         let wanted = std::mem::take(&mut self.statement.tables.postponed);
@@ -214,8 +220,7 @@ impl Locker<'_> {
                         return Err(not_available(table));
                     }
                     // The writer may come to the earlier tables next.
-                    let yields = self.statement.tables.yields;
-                    if earlier > 0 && yields < TABLE_LOCK_YIELDS && self.unwinds() {
+                    if earlier > 0 && self.may_yield_tables() {
                         self.statement.tables.yields += 1;
                         self.free_if_new(&taken[..earlier]);
                     }

@@ -31,6 +31,12 @@ pub(crate) fn note_access_changes(context: &mut Context, before: &Catalog, after
             events.push(format!("VIEW {name} {}", security(is_definer(new), owner)));
         }
     }
+    for change in differences(&before.publications, &after.publications) {
+        let verb = change.new.map_or("DROP", |_| change.old.map_or("CREATE", |_| "ALTER"));
+        events.extend(
+            change.new.or(change.old).map(|it| format!("{verb} PUBLICATION {}", quoted(&it.name))),
+        );
+    }
     for change in differences(&before.routines, &after.routines) {
         let Some(new) = change.new else { continue };
         // New code runs with the owner's privileges too.

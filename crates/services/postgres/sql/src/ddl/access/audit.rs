@@ -227,7 +227,9 @@ fn object(named: &ObjectRef) -> String {
         | ObjectRef::SearchConfiguration(name) => dotted(name),
         ObjectRef::LargeObject(oid) => oid.to_string(),
         ObjectRef::Routine(_, signature) => dotted(&signature.name),
-        ObjectRef::Schema(name) | ObjectRef::Database(name) => quoted(name),
+        ObjectRef::Schema(name) | ObjectRef::Database(name) | ObjectRef::Publication(name) => {
+            quoted(name)
+        }
     }
 }
 

@@ -46,6 +46,8 @@ pub(crate) fn authorize(context: &mut Context, definition: &Definition) -> Resul
         | Definition::AlterCollation { .. }
         | Definition::CreateSearchConfiguration { .. }
         | Definition::AlterSearchConfiguration { .. }
+        | Definition::CreatePublication(_)
+        | Definition::AlterPublication { .. }
         | Definition::CreateRoutine(_)
         | Definition::AlterRoutine { .. }
         | Definition::DropRoutines { .. }
@@ -148,6 +150,7 @@ impl Lookup {
             ObjectKind::Schema => Some(Self::Schema),
             ObjectKind::Collation
             | ObjectKind::SearchConfiguration
+            | ObjectKind::Publication
             | ObjectKind::Extension
             | ObjectKind::Changefeed
             | ObjectKind::Database => None,

@@ -94,6 +94,7 @@ fn initial_access(before: &Catalog, after: &Catalog, new: Securable<'_>, by: &Pr
         (None, _) => &by.name,
     };
     let has_privileges = !after.collations.contains_key(&new.oid)
+        && !after.publications.contains_key(&new.oid)
         && !after.search_configurations.contains_key(&new.oid);
     let acl = default_privileges::of_new(after, new, owner).filter(|_| has_privileges);
     Access { acl, ..Access::owned_by(owner) }

@@ -240,6 +240,8 @@ pub(super) fn drop(context: &mut Context, roles: &[RoleName], cascade: bool) -> 
         let name = Name(parts.map(Ident::new).collect());
         if before.collations.contains_key(&object.oid) {
             crate::ddl::collations::drop(context, &name, false, cascade)?;
+        } else if before.publications.contains_key(&object.oid) {
+            crate::ddl::publications::drop(context, &name, false)?;
         } else if before.search_configurations.contains_key(&object.oid) {
             crate::ddl::search::drop(context, &name, false)?;
         } else if context.catalog()?.securable(object.oid).is_some() {

@@ -78,8 +78,10 @@ pub(super) fn create(
     copy_sequences(context, &original, &copy)?;
     copy_rows(context, &original, &storages)?;
     catalog::save_copy(context.transaction()?, &mut copy)?;
-    if original.relations.values().any(|table| !table.changefeeds.is_empty()) {
-        let message = format!("the changefeeds of database \"{template}\" are not copied");
+    let has_feeds = original.relations.values().any(|table| !table.changefeeds.is_empty());
+    let left = [("changefeeds", has_feeds), ("publications", !original.publications.is_empty())];
+    for (what, _) in left.into_iter().filter(|(_, has_some)| *has_some) {
+        let message = format!("the {what} of database \"{template}\" are not copied");
         context.notice("NOTICE", Error::new(state::SUCCESS, message));
     }
     let copied_at = context.transaction()?.timestamp();
@@ -210,6 +212,7 @@ fn renumbered(original: &Catalog, database: u32) -> (Catalog, BTreeMap<u32, u32>
     let (mut copy, mut numbers) = (original.clone(), database + 1..);
     let relations = original.relations.keys().copied().collect();
     copy.database = database;
+    copy.publications = Default::default();
     copy.origin = Some(Arc::new(Origin { oid: database, first_number: numbers.start, relations }));
     // A table's rows lie under its cluster number, as they do in a new table.
     let of_tables = original.relations.values().map(|relation| relation.storage);
@@ -218,10 +221,11 @@ fn renumbered(original: &Catalog, database: u32) -> (Catalog, BTreeMap<u32, u32>
     let renew = |storage: &mut u32| *storage = storages.get(storage).copied().unwrap_or(0);
     for relation in original.relations.values() {
         let mut relation = Relation::clone(relation);
-        let Relation { storage, witness, indexes, collated_copies, changefeeds, .. } =
+        let Relation { storage, witness, indexes, collated_copies, changefeeds, published, .. } =
             &mut relation;
         // A second writer would repeat the records of the topic.
         changefeeds.clear();
+        published.clear();
         witness.iter_mut().chain([storage]).for_each(renew);
         for index in indexes.iter_mut().chain(collated_copies) {
             index.copy_of.iter_mut().chain([&mut index.storage]).for_each(renew);

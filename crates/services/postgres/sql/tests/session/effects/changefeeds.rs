@@ -393,7 +393,6 @@ fn a_feed_that_cannot_work_is_refused() {
     for table in ["keyless", "v", "short", "parts"] {
         feed.refuses(&format!("create changefeed g for table {table}"), "0A000");
     }
-    feed.refuses("create publication p for all tables", "0A000");
     for taken in ["f for table t", "g for table t into 'f'", "orders for table t"] {
         feed.refuses(&format!("create changefeed {taken}"), "42710");
     }

@@ -154,6 +154,9 @@ impl Client {
                 Answer::ImportedSnapshot(Box::new(Ok(is_reached.then_some(snapshot))))
             }
             Need::Statistics(request) => Answer::Statistics(request, Default::default()),
+            Need::Slots(request) if matches!(*request, sql_replication::SlotRequest::List(_)) => {
+                Answer::Slots(Box::new(Ok(sql_replication::SlotAnswer::Slots(Vec::new()))))
+            }
             Need::Activity => Answer::Activity(Default::default()),
             Need::Commit(commit) => {
                 let bulk = self.staged.take();

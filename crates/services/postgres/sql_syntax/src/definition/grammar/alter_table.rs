@@ -105,6 +105,9 @@ fn changes(parser: &mut Parser<'_>) -> Result<Vec<TableChange>> {
         }
         _ if parser.take("set") => TableChange::SetParameters(parameters(parser)?),
         _ if parser.take("reset") => TableChange::ResetParameters(parameters(parser)?),
+        _ if parser.take_all(&["replica", "identity"]) => {
+            TableChange::ReplicaIdentity(super::publications::identity(parser)?)
+        }
         _ if parser.take("inherit") => TableChange::Inherit(parser.name()?),
         _ if parser.take_all(&["no", "inherit"]) => TableChange::NoInherit(parser.name()?),
         _ if parser.take_all(&["owner", "to"]) => TableChange::Owner(roles::role(parser)?),
@@ -121,18 +124,14 @@ fn changes(parser: &mut Parser<'_>) -> Result<Vec<TableChange>> {
 }
 
 fn skip_storage(parser: &mut Parser<'_>) -> Result<bool> {
-    const PHRASES: [&[&str]; 8] = [
+    const PHRASES: [&[&str]; 5] = [
         &["set", "without", "cluster"],
         &["set", "without", "oids"],
         &["set", "logged"],
         &["set", "unlogged"],
         &["set", "access", "method", "default"],
-        &["replica", "identity", "default"],
-        &["replica", "identity", "full"],
-        &["replica", "identity", "nothing"],
     ];
-    const BEFORE_NAME: [&[&str]; 3] =
-        [&["cluster", "on"], &["set", "tablespace"], &["replica", "identity", "using", "index"]];
+    const BEFORE_NAME: [&[&str]; 2] = [&["cluster", "on"], &["set", "tablespace"]];
     if PHRASES.iter().any(|words| parser.take_all(words)) {
         Ok(true)
     } else if BEFORE_NAME.iter().any(|words| parser.take_all(words)) {
