@@ -82,7 +82,7 @@ pub(super) fn homes(context: &Context, tally: &mut Tally) {
         ("Sql,Homes,Changefeeds,Sequences,Archive", 100),
         ("Sql,Homes,Changefeeds,Routes,Probes,Archive,PointInTime", 100),
         ("Sql,Homes,Changefeeds,Routes,Periods,SqlShards", 100),
-        ("Sql,Homes,TransactionIds,PreparedTransfers", 100),
+        ("Sql,Homes,TransactionIds,PreparedTransfers,Subscribers", 100),
     ];
     many_with(context, tally, &worlds);
 }

@@ -125,6 +125,8 @@ marks! {
     LeftoverFinished,
     /// A writer's SQL transaction was acknowledged.
     SqlWritten,
+    /// A subscriber stored what it had got from a replication slot.
+    ChangesFollowed,
     /// A migration was acknowledged.
     SqlMigrated,
     /// Tables, indexes and constraints were read and agreed.

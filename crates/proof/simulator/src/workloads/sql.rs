@@ -20,6 +20,7 @@ mod probes;
 mod relay;
 mod sequences;
 mod sql_client;
+mod subscribers;
 mod tallies;
 mod transfers;
 mod writes;
@@ -70,12 +71,14 @@ impl Feature {
     pub const PREPARED_TRANSFERS: Feature = Feature::new(202, "PreparedTransfers", 40).late();
     /// Clients read the split database as of some seconds ago.
     pub const PAST_READS: Feature = Feature::new(203, "PastReads", 50).late();
+    /// A subscriber copies a published table, and follows its changes through a replication slot.
+    pub const SUBSCRIBERS: Feature = Feature::new(204, "Subscribers", 30).late();
 }
 
 /// How long members keep replaced versions. A migration that was stalled can still commit.
 const RETENTION: Duration = Duration::from_secs(30);
 
-const ROLES: [(Feature, Role, usize); 23] = [
+const ROLES: [(Feature, Role, usize); 25] = [
     (Feature::SQL, Role::Writer, 5),
     (Feature::SQL, Role::Migrator, 1),
     (Feature::CONCURRENT_MIGRATIONS, Role::Migrator, 1),
@@ -99,6 +102,8 @@ const ROLES: [(Feature, Role, usize); 23] = [
     (Feature::PREPARED_TRANSFERS, Role::Teller(Task::Finish), 2),
     (Feature::PREPARED_TRANSFERS, Role::Teller(Task::Pay), 2),
     (Feature::PREPARED_TRANSFERS, Role::Teller(Task::Move), 1),
+    (Feature::SUBSCRIBERS, Role::Holder, 3),
+    (Feature::SUBSCRIBERS, Role::Subscriber, 1),
 ];
 
 pub(super) struct Sql;
@@ -121,6 +126,7 @@ impl Workload for Sql {
             Feature::PAST_READS,
             Feature::TRANSACTION_IDS,
             Feature::PREPARED_TRANSFERS,
+            Feature::SUBSCRIBERS,
         ]
     }
 
@@ -184,6 +190,7 @@ pub(crate) fn features_of(bug: Bug) -> &'static [Feature] {
         | Bug::NumberDuringWriteBack => &[Feature::SQL, Feature::SEQUENCES],
         Bug::EndedIdCommits => &[Feature::SQL, Feature::TRANSACTION_IDS],
         Bug::WriterPassesPledge => &[Feature::SQL, Feature::PREPARED_TRANSFERS],
+        Bug::SlotBeginsLate | Bug::UnconfirmedTrimmed => &[Feature::SQL, Feature::SUBSCRIBERS],
         Bug::IndexBeforeGrant => &[Feature::SQL, Feature::PROBES],
         Bug::SharedLocksUnmarked => {
             &[Feature::SQL, Feature::PERIODS, Feature::SLOW_POSTERS, Feature::STALLED_MIGRATIONS]

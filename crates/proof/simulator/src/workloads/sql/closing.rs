@@ -108,25 +108,19 @@ fn begin(world: &mut World) {
     let slot = world.rng.pick(&slots);
     let migrator = visitor(world, slot, 1);
     world.begin_background(slot, Box::pin(closing.clone().migrate(migrator)));
-    if super::has_feeds(&world.swarm.features) {
-        closing.progress().audits += 1;
-        let judge = visitor(world, slot, 2);
-        world.begin_background(slot, Box::pin(closing.clone().audit(judge, Work::JudgeFeeds)));
-    }
-    if closing.has_homes {
-        closing.progress().audits += 1;
-        let judge = visitor(world, slot, 3);
-        world.begin_background(slot, Box::pin(closing.clone().audit(judge, Work::AuditTenant)));
-    }
-    if world.swarm.features.contains(&Feature::TRANSACTION_IDS) {
-        closing.progress().audits += 1;
-        let judge = visitor(world, slot, 4);
-        world.begin_background(slot, Box::pin(closing.clone().audit(judge, Work::JudgeEvents)));
-    }
-    if world.swarm.features.contains(&Feature::PREPARED_TRANSFERS) {
-        closing.progress().audits += 1;
-        let (judge, work) = (visitor(world, slot, 5), Work::Bank(Task::Judge));
-        world.begin_background(slot, Box::pin(closing.clone().audit(judge, work)));
+    let judges = [
+        (Feature::CHANGEFEEDS, Work::JudgeFeeds),
+        (Feature::HOMES, Work::AuditTenant),
+        (Feature::TRANSACTION_IDS, Work::JudgeEvents),
+        (Feature::PREPARED_TRANSFERS, Work::Bank(Task::Judge)),
+        (Feature::SUBSCRIBERS, Work::JudgeSubscriber),
+    ];
+    for ((feature, work), client) in judges.into_iter().zip(2..) {
+        if world.swarm.features.contains(&feature) {
+            closing.progress().audits += 1;
+            let judge = visitor(world, slot, client);
+            world.begin_background(slot, Box::pin(closing.clone().audit(judge, work)));
+        }
     }
     *world.workloads.of() = Some(closing);
 }

@@ -187,6 +187,14 @@ impl Member {
         Ok(connection)
     }
 
+    pub(super) async fn connect_for_replication(self: &Arc<Member>) -> Result<Connection, Error> {
+        let mut here = Box::new(self.open(MAIN, None).await?);
+        here.session.allow_replication();
+        let (host, member) = (Arc::clone(&self.host), Arc::downgrade(self));
+        let (database, (habits, dormant)) = (MAIN.to_owned(), Default::default());
+        Ok(Connection { host, member, database, place: Place::Here(here), dormant, habits })
+    }
+
     /// Begins a session, or continues that of a checkpoint, which a gateway may keep.
     pub(super) async fn open(
         &self,
@@ -356,6 +364,12 @@ impl Connection {
         block.into_iter().for_each(|block| here.session.enter_lost_block(block));
         self.place = Place::Here(Box::new(here));
         Ok(())
+    }
+
+    /// The stream that a START_REPLICATION has opened.
+    pub(super) fn take_stream(&mut self) -> Option<Box<table_tasks::ChangeStream>> {
+        let Place::Here(here) = &mut self.place else { return None };
+        here.runner.take_stream()
     }
 
     /// Ends the transaction, if one is open.

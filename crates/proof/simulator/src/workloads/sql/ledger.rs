@@ -44,6 +44,7 @@ pub(super) struct Ledger {
     pub(super) sequence: SequenceLedger,
     pub(super) probes: Probes,
     pub(super) events: Events,
+    pub(super) subscribers: super::subscribers::Subscribers,
     pub(super) periods: Periods,
     pub(super) tenant: Tenant,
     pub(super) tallies: Tallies,

@@ -13,6 +13,7 @@ use super::migrations::{Migration, create_tables, move_rows};
 use super::periods::{audit_periods, close, post, post_slowly};
 use super::probes::probe;
 use super::sequences::{self, use_sequence};
+use super::subscribers::{change_holdings, follow_changes, judge_subscriber};
 use super::tallies::{SPLIT, create_split, move_tenants, read_past, tally};
 use super::transfers::{BANK, Task, create_bank};
 use super::writes::write;
@@ -68,6 +69,8 @@ pub(super) enum Role {
     PastReader,
     EventWriter,
     EventFollower,
+    Holder,
+    Subscriber,
     Teller(Task),
 }
 
@@ -100,6 +103,9 @@ pub(super) enum Work {
     WriteEvent,
     FollowEvents,
     JudgeEvents,
+    ChangeHoldings,
+    FollowChanges,
+    JudgeSubscriber,
     CreateBank,
     Bank(Task),
 }
@@ -152,6 +158,8 @@ impl Client for SqlClient {
             Role::PastReader => Work::ReadPast,
             Role::EventWriter => Work::WriteEvent,
             Role::EventFollower => Work::FollowEvents,
+            Role::Holder => Work::ChangeHoldings,
+            Role::Subscriber => Work::FollowChanges,
             Role::Teller(task) => Work::Bank(task),
         };
         let call = SqlCall { work, rng: Seed(self.rng.bits()).stream("transaction", 0) };
@@ -176,7 +184,7 @@ impl Client for SqlClient {
             Role::TallyClient => 30 * MILLISECOND,
             Role::FeedManager => 900 * MILLISECOND,
             Role::Writer | Role::Prober | Role::Poster | Role::SlowPoster => 150 * MILLISECOND,
-            Role::PastReader => 100 * MILLISECOND,
+            Role::PastReader | Role::Holder | Role::Subscriber => 100 * MILLISECOND,
             Role::Closer | Role::EventWriter | Role::EventFollower => 300 * MILLISECOND,
             Role::Auditor => 700 * MILLISECOND,
             Role::TenantMover | Role::Teller(Task::Move) => 2_000 * MILLISECOND,
@@ -213,6 +221,8 @@ impl Call for SqlCall {
                 | Work::ReadPast
                 | Work::WriteEvent
                 | Work::FollowEvents
+                | Work::ChangeHoldings
+                | Work::FollowChanges
                 | Work::Bank(_)
         );
         if is_new && !world.is_level_used() {
@@ -334,6 +344,9 @@ impl Visitor {
             Work::WriteEvent => write_event(connection, ledger, rng).await,
             Work::FollowEvents => follow_events(connection, ledger).await,
             Work::JudgeEvents => judge_events(connection, ledger).await,
+            Work::ChangeHoldings => change_holdings(connection, ledger, rng).await,
+            Work::FollowChanges => follow_changes((member, connection), ledger, rng).await,
+            Work::JudgeSubscriber => judge_subscriber((member, connection), ledger, rng).await,
             Work::CreateBank => create_bank(connection, ledger).await,
             Work::Bank(task) => task.run(connection, ledger, rng).await,
         }
