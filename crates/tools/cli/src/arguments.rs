@@ -50,7 +50,10 @@ pub use chaos_options::ChaosOptions;
 pub use dev_options::DevOptions;
 pub use etcd_options::EtcdOptions;
 pub use face_options::FaceOptions;
-pub use import_options::{ImportOptions, ImportTask, PostgresImport, RedisImport};
+pub use import_options::{
+    ExportOptions, ExportTask, ImportOptions, ImportTask, PostgresExport, PostgresImport,
+    RedisImport,
+};
 pub use init_options::InitOptions;
 pub use key_options::{CompactOptions, GetOptions, KeyOptions, PutOptions};
 pub use list_options::{GroupOptions, GroupTask, ListTask, TopicOptions, TopicTask, ViewOptions};
@@ -125,6 +128,8 @@ pub enum Task {
     Promote(PromoteOptions),
     /// Move data in from PostgreSQL, Redis or Valkey.
     Import(ImportOptions),
+    /// Move a database out to PostgreSQL.
+    Export(ExportOptions),
     /// Drop old revisions of etcd keys.
     #[command(alias = "compaction")]
     Compact(CompactOptions),

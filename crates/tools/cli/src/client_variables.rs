@@ -143,7 +143,8 @@ mod tests {
     }
 
     /// Commands that run nodes, read files, or get their cluster in another way.
-    const NO_CLIENTS: [&str; 20] = [
+    const NO_CLIENTS: [&str; 21] = [
+        "export postgres",
         "import postgres",
         "import redis",
         "init",

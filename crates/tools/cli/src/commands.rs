@@ -158,6 +158,7 @@ fn run_task(binary: &'static dyn Binary, task: Task, notes: Vec<String>) -> Resu
         Task::Standby(options) => archive::standby::run(options.task),
         Task::Promote(options) => archive::standby::promote(&options),
         Task::Import(options) => imports::run(options),
+        Task::Export(options) => imports::export(options),
         Task::Member(options) => member::run(options),
         Task::Compact(options) => key_history::compact(&options),
         Task::Defrag(contact) => key_history::at_each_member(&contact, Maintenance::Defragment),

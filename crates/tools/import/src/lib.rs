@@ -1,4 +1,5 @@
-//! `quorate import`: a client of an old server and of Quorate, which copies data between them.
+//! `quorate import` and `quorate export`: clients of another server and of Quorate, which copy data
+//! between them.
 //!
 //! Nodes know nothing of an import, so it needs no feature level. Calls block; work in parallel has
 //! a thread and connections of its own.

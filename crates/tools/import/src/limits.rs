@@ -78,3 +78,6 @@ pub(crate) const SHOWN_DEFINITION_CHARS: usize = 160;
 pub(crate) const SHOWN_KEY_BYTES: usize = 200;
 
 const _: () = assert!(CHUNK_BYTES <= PIPELINE_BYTES);
+
+/// Errors of its subscription after which an export stops waiting. Each failover causes a few.
+pub(crate) const EXPORT_ERRORS: u64 = 12;

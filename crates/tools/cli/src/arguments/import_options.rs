@@ -1,4 +1,4 @@
-//! Options of `import`.
+//! Options of `import` and `export`.
 
 use clap::{Args, Subcommand};
 
@@ -71,4 +71,54 @@ pub struct RedisImport {
     /// Leave out what Quorate cannot store, such as keys of modules, and name each.
     #[arg(long)]
     pub skip_unsupported: bool,
+}
+
+/// Options of `export`.
+#[derive(Debug, Args)]
+pub struct ExportOptions {
+    #[command(subcommand)]
+    pub task: ExportTask,
+}
+
+/// What `export` writes.
+#[derive(Debug, Subcommand)]
+pub enum ExportTask {
+    /// Copy a database to PostgreSQL while it is in use, and have PostgreSQL follow its changes.
+    /// Run the same command again to resume, or to add new tables.
+    Postgres(PostgresExport),
+}
+
+/// Options of `export postgres`.
+#[derive(Debug, Args)]
+pub struct PostgresExport {
+    /// The database at Quorate, as postgresql://USER@HOST:PORT/NAME or 'host=… dbname=…'. List
+    /// several nodes to outlast the loss of one. The password may come from QUORATE_PASSWORD or
+    /// ~/.pgpass.
+    pub old: String,
+    /// An empty database at PostgreSQL 15 or later, in the same form. The password may come from
+    /// PGPASSWORD or ~/.pgpass.
+    pub new: String,
+    /// List everything that would stop the export, and change nothing.
+    #[arg(long, group = "step")]
+    pub check: bool,
+    /// After the writers have stopped: wait for the last changes, compare schemas and checksums,
+    /// copy sequences and large objects, and drop the subscription and its slot.
+    #[arg(long, group = "step")]
+    pub finish: bool,
+    /// Give up, and drop the subscription and its slot.
+    #[arg(long, group = "step")]
+    pub abort: bool,
+    /// The connection string with which PostgreSQL reaches Quorate, if it differs from OLD.
+    #[arg(long, value_name = "CONNINFO", conflicts_with = "step")]
+    pub publisher: Option<String>,
+    /// Accept that an object differs, named as --finish prints it. Repeatable.
+    #[arg(long, value_name = "OBJECT", requires = "finish")]
+    #[arg(conflicts_with_all = ["check", "abort"])]
+    pub skip: Vec<String>,
+    /// Finish without reading all rows at both servers.
+    #[arg(long, requires = "finish", conflicts_with_all = ["check", "abort"])]
+    pub no_checksums: bool,
+    /// Tables that are compared at the same time.
+    #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u8).range(1..=32))]
+    pub jobs: u8,
 }

@@ -1,9 +1,12 @@
-//! `quorate import`: moves data in from PostgreSQL or Redis.
+//! `quorate import`: moves data in from PostgreSQL or Redis. `quorate export` moves it out.
 
 use import::{postgres, redis};
 
 use super::Failure;
-use crate::arguments::{ImportOptions, ImportTask, PostgresImport, RedisImport};
+use crate::arguments::{
+    ExportOptions, ExportTask, ImportOptions, ImportTask, PostgresExport, PostgresImport,
+    RedisImport,
+};
 
 pub(super) fn run(options: ImportOptions) -> Result<(), Failure> {
     match options.task {
@@ -25,6 +28,26 @@ fn from_postgres(options: &PostgresImport) -> Result<(), Failure> {
         }
         PostgresImport { abort: true, .. } => import.abort(),
         _ => import.run(&options.skip),
+    };
+    done.map_err(|failure| Failure::Failed(failure.to_string()))
+}
+
+pub(super) fn export(
+    ExportOptions { task: ExportTask::Postgres(options) }: ExportOptions,
+) -> Result<(), Failure> {
+    let (servers, publisher) = ([&options.old[..], &options.new], options.publisher.as_deref());
+    let export =
+        postgres::Export::new(servers, publisher, options.jobs.into()).map_err(Failure::Usage)?;
+    let done = match options {
+        PostgresExport { check: true, .. } => export.check(),
+        PostgresExport { no_checksums: true, .. } => {
+            export.finish(postgres::Checksums::Skipped, &options.skip)
+        }
+        PostgresExport { finish: true, .. } => {
+            export.finish(postgres::Checksums::Compared, &options.skip)
+        }
+        PostgresExport { abort: true, .. } => export.abort(),
+        _ => export.run(),
     };
     done.map_err(|failure| Failure::Failed(failure.to_string()))
 }

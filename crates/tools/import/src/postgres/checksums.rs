@@ -10,8 +10,8 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use super::catalog::Table;
 use super::conninfo::Conninfo;
+use super::parallel;
 use super::session::Session;
-use super::{Import, parallel};
 use crate::failure::{Result, retrying};
 use crate::progress::{counted, say};
 
@@ -31,13 +31,17 @@ struct Checksum {
 }
 
 /// Returns the oid of each old table that differs, and a sentence.
-pub(super) fn differences(import: &Import, tables: &[Table]) -> Result<Vec<(u32, String)>> {
-    let both = tables.iter().flat_map(|table| [(table, &import.old), (table, &import.new)]);
+pub(super) fn differences(
+    servers: [&Conninfo; 2],
+    jobs: usize,
+    tables: &[Table],
+) -> Result<Vec<(u32, String)>> {
+    let both = tables.iter().flat_map(|table| servers.map(|server| (table, server)));
     let (both, read) = (both.collect::<Vec<_>>(), AtomicU64::new(0));
     let all = counted(tables.len() as u64, "table");
     let sums = parallel::each(
         &both,
-        2 * import.jobs,
+        2 * jobs,
         |(table, server), _| retrying(|_| checksum(table, server, &read)),
         |done| say(format!("compared {} of {all}: {} rows read", done / 2, read.load(Relaxed))),
     )?;
@@ -46,10 +50,13 @@ pub(super) fn differences(import: &Import, tables: &[Table]) -> Result<Vec<(u32,
         let (name, rows) = (&table.name, counted(old.rows, "row"));
         let difference = match old.rows == new.rows {
             true => format!("table {name}: the checksums of its {rows} differ"),
-            false => format!("table {name}: the old server has {rows}, and Quorate {}", new.rows),
+            false => format!(
+                "table {name}: {} has {rows}, and {} {}",
+                servers[0].title, servers[1].title, new.rows
+            ),
         };
         let Some(bucket) = old.searched_bucket(new) else { return Ok((table.oid, difference)) };
-        Ok((table.oid, difference + &retrying(|_| example(import, table, bucket))?))
+        Ok((table.oid, difference + &retrying(|_| example(servers, table, bucket))?))
     });
     let differences: Vec<_> = differences.collect::<Result<_>>()?;
     if differences.is_empty() {
@@ -69,9 +76,9 @@ fn checksum(table: &Table, server: &Conninfo, read: &AtomicU64) -> Result<Checks
 }
 
 /// A clause that names the first row of the bucket which one server has more often than the other.
-fn example(import: &Import, table: &Table, bucket: u64) -> Result<String> {
+fn example([old, new]: [&Conninfo; 2], table: &Table, bucket: u64) -> Result<String> {
     let mut surplus = BTreeMap::<(Vec<u8>, u64), i64>::new();
-    for (server, count) in [(&import.old, 1), (&import.new, -1)] {
+    for (server, count) in [(old, 1), (new, -1)] {
         each_line(table, server, &mut |line| {
             let hash = hash(line);
             if hash % BUCKETS == bucket {
@@ -82,7 +89,7 @@ fn example(import: &Import, table: &Table, bucket: u64) -> Result<String> {
     }
     let first = surplus.into_iter().find(|(_, count)| *count != 0);
     Ok(first.map_or_else(String::new, |((line, _), count)| {
-        let server = if count > 0 { "Quorate" } else { "the old server" };
+        let server = if count > 0 { new.title } else { old.title };
         let line = String::from_utf8_lossy(&line);
         format!("; {server} lacks the row that begins {:?}", line.trim_end_matches('\n'))
     }))

@@ -28,6 +28,7 @@ const PARAMETERS: [(&str, &str); 11] = [
 
 type Parameters = BTreeMap<String, String>;
 
+/// As an import sees it: the old server is PostgreSQL, and the new one is Quorate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Side {
     Old,
@@ -37,6 +38,8 @@ pub(super) enum Side {
 #[derive(Clone)]
 pub(super) struct Conninfo {
     pub(super) side: Side,
+    /// What messages call the server.
+    pub(super) title: &'static str,
     /// Any of them will do. A host that begins with a slash is the folder of a socket.
     pub(super) hosts: Vec<(String, u16)>,
     pub(super) tls: Tls,
@@ -75,7 +78,14 @@ impl Conninfo {
             Some(Ok(seconds)) => Duration::from_secs(seconds.into()),
             Some(Err(_)) => return Err("connect_timeout is a number of seconds".to_owned()),
         };
-        Ok(Conninfo { side, hosts, tls: tls(&parameters)?, connect_time, parameters })
+        Ok(Conninfo {
+            title: if side == Side::Old { "the old server" } else { "Quorate" },
+            side,
+            hosts,
+            tls: tls(&parameters)?,
+            connect_time,
+            parameters,
+        })
     }
 
     /// Another database of the same server. A password file need not list it.
@@ -89,6 +99,22 @@ impl Conninfo {
     }
 
     /// For the parameters that have a default.
+    pub(super) fn titled(self, title: &'static str) -> Conninfo {
+        Conninfo { title, ..self }
+    }
+
+    /// In libpq's form, with the password, for another server that connects to this one.
+    pub(super) fn keywords(&self) -> String {
+        let mut parameters = self.parameters.clone();
+        parameters.remove("application_name");
+        let password = self.hosts.first().map(|(host, port)| self.password(host, *port));
+        parameters
+            .extend(password.filter(|it| !it.is_empty()).map(|it| ("password".to_owned(), it)));
+        let escaped = |value: &str| value.replace('\\', "\\\\").replace('\'', "\\'");
+        let pairs = parameters.iter().map(|(name, value)| format!("{name}='{}'", escaped(value)));
+        pairs.collect::<Vec<_>>().join(" ")
+    }
+
     pub(super) fn get(&self, name: &str) -> &str {
         &self.parameters[name]
     }

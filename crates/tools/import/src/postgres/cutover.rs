@@ -77,13 +77,16 @@ fn complete(import: &Import, checksums: Checksums, accepted: &BTreeSet<String>) 
     let (dump, schemas) = compare_schemas(import, state, accepted)?;
     let tables = followed_tables(&drift, accepted)?;
     let differences = match checksums {
-        Checksums::Compared => checksums::differences(import, &tables)?,
+        Checksums::Compared => {
+            checksums::differences([&import.old, &import.new], import.jobs, &tables)?
+        }
         Checksums::Skipped => Vec::new(),
     };
     if differences.is_empty() {
         retrying(|_| large_objects::copy(&mut import.connect()?, &state.skipped))?;
         retrying(|_| refresh_views(import, state, &schemas.present))?;
-        retrying(|_| set_sequences(&mut import.connect()?, state, &schemas.present))?;
+        let is_present = |title: &str| schemas.present.contains(title);
+        retrying(|_| set_sequences(&mut import.connect()?, &state.skipped, is_present))?;
     }
     // A transaction that commits between the two looks is seen by the second.
     let (has_writers, later) =
@@ -229,10 +232,14 @@ fn refresh_views(import: &Import, state: &State, present: &BTreeSet<String>) -> 
     Ok(())
 }
 
-fn set_sequences(sessions: &mut Sessions, state: &State, present: &BTreeSet<String>) -> Result<()> {
+pub(super) fn set_sequences(
+    sessions: &mut Sessions,
+    skipped: &BTreeSet<String>,
+    is_present: impl Fn(&str) -> bool,
+) -> Result<()> {
     let Sessions { old, new } = sessions;
-    let mut sequences = catalog::relations(old, "SEQUENCE", "c.relkind = 'S'", &state.skipped)?;
-    sequences.retain(|sequence| present.contains(&sequence.title("SEQUENCE")));
+    let mut sequences = catalog::relations(old, "SEQUENCE", "c.relkind = 'S'", skipped)?;
+    sequences.retain(|sequence| is_present(&sequence.title("SEQUENCE")));
     for sequence in &sequences {
         let name = sequence.sql();
         for [value, is_called] in old.rows(&format!("select last_value, is_called from {name}"))? {

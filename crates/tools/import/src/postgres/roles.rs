@@ -73,7 +73,8 @@ impl Missing {
         for (pair, grant) in wanted {
             let [group, member] = &pair;
             if pair.iter().all(|role| new_roles.contains(role)) {
-                let sentence = format!("ROLE {member}: it is no member of {group} at Quorate");
+                let sentence =
+                    format!("ROLE {member}: it is no member of {group} at {}", new.title);
                 missing.memberships.push(sentence);
             } else if pair.iter().all(|it| new_roles.contains(it) || missing.roles.contains(it)) {
                 missing.grants.push(grant);
@@ -94,7 +95,9 @@ impl Missing {
         for role in &self.roles {
             let create = format!("create role {} nologin", identifier(role));
             warnings.push(match new.attempt(|new| new.execute(&create).map(drop))? {
-                None => format!("ROLE {role}: created at Quorate, without login or attributes"),
+                None => {
+                    format!("ROLE {role}: created at {}, without login or attributes", new.title)
+                }
                 Some(why) => format!("ROLE {role}: it cannot be created: {why}"),
             });
         }

@@ -45,7 +45,8 @@ const LASTING: [&str; 4] = ["55000", "58P01", "08P01", "55P02"];
 pub(super) struct Session {
     connection: SqlConnection,
     runtime: Runtime,
-    side: Side,
+    /// What messages call the server.
+    pub(super) title: &'static str,
 }
 
 impl Session {
@@ -76,10 +77,10 @@ impl Session {
                 SqlConnection::over(stream, login, SQL_TIMEOUT).await.map_err(judged)
             };
             let opened = runtime.block_on(async { timeout(server.connect_time, open).await });
-            let subject = format!("{} at {}", name(side), address(host, *port));
+            let subject = format!("{} at {}", server.title, address(host, *port));
             match opened.unwrap_or_else(|late| Err(cannot_connect(late.into()))) {
                 Ok(connection) => {
-                    let mut session = Session { connection, runtime, side };
+                    let mut session = Session { connection, runtime, title: server.title };
                     session.execute(SETTINGS)?;
                     session.execute(if side == Side::Old { OLD_SETTINGS } else { NEW_SETTINGS })?;
                     return Ok(session);
@@ -200,12 +201,8 @@ impl Session {
     }
 
     fn failure(&self, error: SqlError) -> Failure {
-        judged(error).of(name(self.side))
+        judged(error).of(self.title)
     }
-}
-
-fn name(side: Side) -> &'static str {
-    if side == Side::Old { "the old server" } else { "Quorate" }
 }
 
 fn judged(error: SqlError) -> Failure {
