@@ -278,6 +278,12 @@ macro_rules! recorded {
             fn a_writer_that_passes_a_prepared_transaction_is_caught() =
                 Mutant::Core(Bug::WriterPassesPledge), 1,
                 "each wallet holds the sum of its entries";
+            fn a_gap_after_the_first_copy_is_caught() =
+                Mutant::Core(Bug::SlotBeginsLate), 4,
+                "a subscriber gets each transaction once, whole and in order";
+            fn changes_that_are_deleted_before_they_are_confirmed_are_caught() =
+                Mutant::Core(Bug::UnconfirmedTrimmed), 2,
+                "a subscriber gets each transaction once, whole and in order";
             fn row_locks_that_a_delegate_keeps_to_itself_are_caught() =
                 Mutant::Core(Bug::RowLocksNotHandedOver), 0, "one writer holds a row at a time";
             fn a_commit_that_is_not_checked_again_is_caught() =

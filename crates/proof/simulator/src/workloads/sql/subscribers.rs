@@ -11,7 +11,7 @@ use crate::mark::Mark;
 use bytes::{Buf, Bytes};
 use determinism::{Chance, Rng};
 use sql::{Error, state};
-use sql_replication::{Lsn, Message, SlotError};
+use sql_replication::{Lsn, Message};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -127,8 +127,13 @@ async fn subscribe(connection: &mut Connection, ledger: &SharedLedger) -> Result
         "select pg_drop_replication_slot(slot_name) from pg_replication_slots
         where not active and substr(slot_name, 2)::int < {slot}"
     );
-    connection.query(&drop).await?;
-    Ok(())
+    match connection.query(&drop).await {
+        // Another call has dropped one of them, or still reads it.
+        Err(error) if [state::UNDEFINED_OBJECT, state::OBJECT_IN_USE].contains(&error.code) => {
+            Ok(())
+        }
+        dropped => Ok(dropped.map(|_| ())?),
+    }
 }
 
 impl Subscribers {
@@ -148,7 +153,24 @@ async fn follow(
     rng: &mut Rng,
     until: Option<Lsn>,
 ) -> Result<Rows, Stop> {
-    let mut copy = ledger.lock().subscribers.stored.clone().expect("it has subscribed");
+    let stored = || ledger.lock().subscribers.stored.clone().expect("it has subscribed");
+    let copy = stored();
+    let slot = copy.slot;
+    match follow_slot(connection, ledger, rng, (copy, until)).await {
+        // An earlier call still has the slot, or a later one has replaced it.
+        Err(Stop::Failed(error)) if error.code == state::OBJECT_IN_USE || stored().slot != slot => {
+            Err(Error::new(state::IO_ERROR, error.message.clone()).into())
+        }
+        followed => followed,
+    }
+}
+
+async fn follow_slot(
+    connection: &mut Connection,
+    ledger: &SharedLedger,
+    rng: &mut Rng,
+    (mut copy, until): (Copy, Option<Lsn>),
+) -> Result<Rows, Stop> {
     let (slot, mut stored) = (format!("s{}", copy.slot), copy.position);
     let options = "proto_version '1', publication_names 'copies'";
     connection
@@ -157,15 +179,7 @@ async fn follow(
     let mut stream = connection.take_stream().expect("the command has opened it");
     let (leave, mut open) = (connection.host.now().after(VISIT), None);
     while until.map_or(connection.host.now() < leave, |until| stream.position() < until) {
-        let is_current = |copy: &Copy| {
-            ledger.lock().subscribers.stored.as_ref().is_some_and(|it| it.slot == copy.slot)
-        };
-        let messages = match stream.read().await {
-            Err(SlotError::Lost(loss)) if is_current(&copy) => {
-                violation(FOLLOWS, format!("{slot} is lost: {loss}")).map(|()| Vec::new())?
-            }
-            read => read.map_err(|error| sql_tasks::slot_error(&slot, error))?,
-        };
+        let messages = stream.read().await.map_err(|error| sql_tasks::slot_error(&slot, error))?;
         messages.into_iter().try_for_each(|message| copy.apply(&mut open, message))?;
         if open.is_none() && rng.chance(STORES) {
             stored = stream.position().max(copy.position);
