@@ -212,6 +212,7 @@ pub(super) const HEALING: &[Step] = &[
     ("backup", healing_steps::backup),
     ("short-lived", healing_steps::short_lived),
     ("xa", healing_steps::xa_transfers),
+    ("subscribers", healing_steps::subscribers),
 ];
 
 /// Clusters of more than three nodes, and standbys.

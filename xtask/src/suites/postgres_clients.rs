@@ -76,12 +76,21 @@ pub(super) fn java(context: &Context, tally: &mut Tally) {
 
 /// Fetches the driver, and returns the directory with its jars.
 pub(super) fn jdbc_driver(context: &Context) -> Result<std::path::PathBuf, String> {
+    jars(context, "postgres/java", "postgres-java")
+}
+
+/// The folder `name`, with the dependencies of a project among the clients.
+pub(super) fn jars(
+    context: &Context,
+    project: &str,
+    name: &str,
+) -> Result<std::path::PathBuf, String> {
     ensure_installed("javac", "default-jdk-headless")?;
     ensure_installed("mvn", "maven")?;
-    let packages = context.target.join("ci").join("postgres-java");
+    let packages = context.target.join("ci").join(name);
     let mut copy = Command::new("mvn");
     copy.args(["--batch-mode", "--quiet", "dependency:copy-dependencies", "--file"]);
-    copy.arg(context.root.join("xtask/clients/postgres/java/pom.xml"));
+    copy.arg(context.root.join("xtask/clients").join(project).join("pom.xml"));
     output(copy.arg(format!("-DoutputDirectory={}", packages.display())))?;
     Ok(packages)
 }

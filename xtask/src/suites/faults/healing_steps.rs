@@ -6,6 +6,7 @@
 
 use crate::suites::Context;
 use crate::suites::client_suites::{python_program, python_program_within, told};
+use crate::suites::shell::from_conda_forge;
 use crate::suites::tally::Tally;
 use std::ffi::OsStr;
 
@@ -75,6 +76,19 @@ pub(in crate::suites) fn xa_transfers(context: &Context, tally: &mut Tally) {
         .and_then(|jars| run_program(context, tally, "xa_transfers.py", "xa", jars.as_ref()));
     if let Err(why) = told {
         tally.fail("healing: xa runs to its end", &why);
+    }
+}
+
+/// PostgreSQL 15, PostgreSQL 18 and Debezium follow pgbench, while nodes are killed.
+pub(in crate::suites) fn subscribers(context: &Context, tally: &mut Tally) {
+    let jars = crate::suites::postgres_clients::jars(context, "healing/debezium", "debezium");
+    let told = jars.and_then(|jars| {
+        let initdb = from_conda_forge(&context.target.join("ci"), "postgresql=18", "initdb")?;
+        let both = format!("{}:{}", jars.display(), initdb.with_file_name("").display());
+        run_program(context, tally, "subscribers.py", "subscribers", both.as_ref())
+    });
+    if let Err(why) = told {
+        tally.fail("healing: subscribers runs to its end", &why);
     }
 }
 
