@@ -48,6 +48,35 @@ groups:
           summary: "transaction {{ $labels.gid }} in database {{ $labels.database }} has been prepared for {{ $value | humanizeDuration }}"
           runbook: docs/operate/troubleshooting.md
 
+      # A replication slot keeps changes on disk until its subscriber confirms them, or until it reaches its limit.
+      - alert: QuorateSlotUnread
+        expr: max by (database, slot) (quorate_sql_slot_active + quorate_sql_slot_lost) == 0
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: "replication slot {{ $labels.slot }} of database {{ $labels.database }} has had no reader for an hour"
+          runbook: docs/operate/troubleshooting.md
+
+      # Beyond the limit, the subscriber has to copy all tables again.
+      - alert: QuorateSlotNearLimit
+        expr: max by (database, slot) (quorate_sql_slot_retained_bytes / quorate_sql_slot_limit_bytes) > 0.5
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "replication slot {{ $labels.slot }} of database {{ $labels.database }} retains {{ $value | humanizePercentage }} of its limit"
+          runbook: docs/operate/troubleshooting.md
+
+      # Its subscriber gets no further changes.
+      - alert: QuorateSlotLost
+        expr: max by (database, slot) (quorate_sql_slot_lost) == 1
+        labels:
+          severity: warning
+        annotations:
+          summary: "replication slot {{ $labels.slot }} of database {{ $labels.database }} has lost changes"
+          runbook: docs/operate/troubleshooting.md
+
       # The outbox delivers within a second, and after an election within a few. An effect that waits for minutes has a
       # receiver without a leader or without space.
       - alert: QuorateEffectsWait

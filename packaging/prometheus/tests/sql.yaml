@@ -116,3 +116,40 @@ tests:
             exp_annotations:
               summary: "transaction order-7 in database shop has been prepared for 12m 0s"
               runbook: docs/operate/troubleshooting.md
+
+  - interval: 1m
+    input_series:
+      - series: quorate_sql_slot_active{instance="n1",database="shop",slot="loader"}
+        values: 0x100
+      - series: quorate_sql_slot_lost{instance="n1",database="shop",slot="loader"}
+        values: 0x79 1x20
+      - series: quorate_sql_slot_retained_bytes{instance="n1",database="shop",slot="loader"}
+        values: 0+1x79 0x20
+      - series: quorate_sql_slot_limit_bytes{instance="n1",database="shop",slot="loader"}
+        values: 100x100
+    alert_rule_test:
+      - {alertname: QuorateSlotUnread, eval_time: 45m, exp_alerts: []}
+      - {alertname: QuorateSlotNearLimit, eval_time: 45m, exp_alerts: []}
+      - {alertname: QuorateSlotLost, eval_time: 45m, exp_alerts: []}
+      - alertname: QuorateSlotUnread
+        eval_time: 70m
+        exp_alerts:
+          - exp_labels: {severity: warning, database: shop, slot: loader}
+            exp_annotations:
+              summary: "replication slot loader of database shop has had no reader for an hour"
+              runbook: docs/operate/troubleshooting.md
+      - alertname: QuorateSlotNearLimit
+        eval_time: 70m
+        exp_alerts:
+          - exp_labels: {severity: warning, database: shop, slot: loader}
+            exp_annotations:
+              summary: "replication slot loader of database shop retains 70% of its limit"
+              runbook: docs/operate/troubleshooting.md
+      - alertname: QuorateSlotLost
+        eval_time: 90m
+        exp_alerts:
+          - exp_labels: {severity: warning, database: shop, slot: loader}
+            exp_annotations:
+              summary: "replication slot loader of database shop has lost changes"
+              runbook: docs/operate/troubleshooting.md
+      - {alertname: QuorateSlotUnread, eval_time: 90m, exp_alerts: []}
