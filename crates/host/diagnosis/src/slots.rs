@@ -17,7 +17,8 @@ pub struct SlotReport {
 
 impl std::fmt::Display for SlotReport {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "replication slot {} of database {} ", self.name, self.database)?;
+        let database = self.database.replace(char::is_control, " ");
+        write!(f, "replication slot {} of database {database} ", self.name)?;
         if let Some(loss) = &self.loss {
             return write!(f, "is lost, because {loss}; drop it with pg_drop_replication_slot");
         }

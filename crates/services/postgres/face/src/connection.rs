@@ -249,7 +249,7 @@ impl Connection {
                 FrontendMessage::Whole(request) => {
                     session = self.answer(runner, session, request).await?.0;
                     if let Some(stream) = runner.take_stream() {
-                        Box::pin(self.send_stream(runner, stream)).await?;
+                        session = Box::pin(self.send_stream(runner, session, stream)).await?;
                     }
                     if !runner.is_redirected() {
                         self.ready(runner, &mut session).await?;

@@ -79,5 +79,7 @@ pub(crate) const DORMANT_PEER: Duration = Duration::from_secs(30);
 pub(crate) const DORMANT_GUEST: Duration = Duration::from_secs(120);
 /// A stream of changes ends if its subscriber has neither sent nor taken anything for so long.
 pub(crate) const SUBSCRIBER_TIMEOUT: Duration = Duration::from_secs(60);
-/// How often an idle stream tells its position. Every few times, it asks for a reply.
+/// How often an idle stream tells its position. It asks a silent subscriber for a reply.
 pub(crate) const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
+/// How often a stream checks that its role may still read slots.
+pub(crate) const ATTRIBUTE_INTERVAL: Duration = Duration::from_secs(2);

@@ -18,7 +18,7 @@ use store::codec::{get_bytes, get_i64, get_string, get_u8, get_u32, put_bytes, p
 pub(crate) const LAST_ROW: u8 = 0;
 const MORE_ROWS: u8 = 1;
 
-/// Each has its bit in [`Route::actions`].
+/// The first four have their bits in [`Route::actions`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
     Insert = 1,
@@ -26,6 +26,9 @@ pub enum Action {
     Delete = 4,
     /// Its body has the options of the message, and a 1 if more tables of the statement follow.
     Truncate = 8,
+    /// The halves of an update that a subscriber cannot apply at once.
+    UpdateAsDelete = 16,
+    UpdateAsInsert = 32,
 }
 
 #[derive(Clone, Debug)]
@@ -56,6 +59,17 @@ pub(crate) struct Unpacked {
     pub(crate) tables: Vec<Bytes>,
     length: usize,
     rest: Bytes,
+}
+
+impl Action {
+    /// The bit of the publications that send it.
+    #[must_use]
+    pub fn bit(self) -> u8 {
+        match self {
+            Action::UpdateAsDelete | Action::UpdateAsInsert => Action::Update as u8,
+            other => other as u8,
+        }
+    }
 }
 
 impl Change {
@@ -163,7 +177,14 @@ impl Unpacked {
             return Ok(None);
         }
         let (code, table) = (get_u8(&mut self.rest)?, get_u32(&mut self.rest)? as usize);
-        let all = [Action::Insert, Action::Update, Action::Delete, Action::Truncate];
+        let all = [
+            Action::Insert,
+            Action::Update,
+            Action::Delete,
+            Action::Truncate,
+            Action::UpdateAsDelete,
+            Action::UpdateAsInsert,
+        ];
         let action = all.into_iter().find(|action| *action as u8 == code);
         let action = action.filter(|_| table < self.tables.len());
         let action = action.ok_or(DecodeError("a change is unknown"))?;

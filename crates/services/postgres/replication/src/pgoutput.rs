@@ -180,12 +180,12 @@ impl Encoder {
         loop {
             let lsn = Lsn(start.0 + pack.offset());
             let Some((action, table, mut body)) = pack.next_change()? else { return Ok(()) };
-            let route = routes[table].as_ref().filter(|route| route.actions & action as u8 != 0);
+            let route = routes[table].as_ref().filter(|route| route.actions & action.bit() != 0);
             route.into_iter().for_each(|route| self.announce(lsn, route));
             let letter = match action {
-                Action::Insert => b'I',
+                Action::Insert | Action::UpdateAsInsert => b'I',
                 Action::Update => b'U',
-                Action::Delete => b'D',
+                Action::Delete | Action::UpdateAsDelete => b'D',
                 Action::Truncate => {
                     self.truncated.extend(route.map(|route| route.relation));
                     let (options, has_more) = (get_u8(&mut body)?, get_u8(&mut body)? != 0);

@@ -25,6 +25,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use sql_replication::Action;
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::DataType;
 use sql_types::value::datum::{Datum, Row};
@@ -331,6 +332,16 @@ impl TableWriter {
         set: &[usize],
         context: &mut Context,
     ) -> Result<()> {
+        // As in PostgreSQL, a statement without rows fails too, so that a first test shows it.
+        match (&self.published, event) {
+            (Some(published), TriggerEvent::Update) => {
+                published.require_identity(Action::Update)?
+            }
+            (Some(published), TriggerEvent::Delete) => {
+                published.require_identity(Action::Delete)?
+            }
+            _ => {}
+        }
         match &self.triggers {
             Some(triggers) => triggers.statement(event, is_before, set, context),
             None => Ok(()),

@@ -109,7 +109,7 @@ pub struct PostgresExport {
     #[arg(long, group = "step")]
     pub abort: bool,
     /// The connection string with which PostgreSQL reaches Quorate, if it differs from OLD.
-    #[arg(long, value_name = "CONNINFO", conflicts_with = "step")]
+    #[arg(long, value_name = "CONNINFO", conflicts_with_all = ["finish", "abort"])]
     pub publisher: Option<String>,
     /// Accept that an object differs, named as --finish prints it. Repeatable.
     #[arg(long, value_name = "OBJECT", requires = "finish")]

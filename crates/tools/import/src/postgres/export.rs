@@ -7,18 +7,19 @@
 //! The subscription is created in the transaction that loads the schema. It is the only state, so
 //! each command can be repeated after a kill. Here, `old` is Quorate and `new` is PostgreSQL.
 
+mod blockers;
 mod finish;
 
 use std::collections::BTreeSet;
 
-use super::catalog::{self, OWN_RELATIONS};
+use super::catalog;
 use super::conninfo::{Conninfo, Side};
 use super::dump::{self, Dump, Excluded};
 use super::session::{Session, literal};
 use super::{Sessions, roles};
 use crate::failure::{Result, permanent, retrying};
 use crate::limits::{EXPORT_ERRORS, POLL_INTERVAL};
-use crate::progress::{Ticker, counted, object, say, size, warn};
+use crate::progress::{Ticker, counted, say, size, warn};
 
 pub struct Export {
     quorate: Conninfo,
@@ -62,6 +63,7 @@ impl Export {
             return Ok(());
         }
         self.load_schema(&mut link.sessions)?;
+        self.subscribe(&mut link)?;
         link.sessions.new.execute("rollback")?;
         say("nothing stands in the way");
         Ok(())
@@ -74,6 +76,9 @@ impl Export {
     pub fn run(&self) -> Result<()> {
         let mut link = self.connect()?;
         if link.has_subscription()? {
+            link.sessions.new.execute("begin")?;
+            blockers::report(&blockers::of_tables(&mut link.sessions)?)?;
+            link.sessions.new.execute("commit")?;
             link.publish()?;
             link.sessions
                 .new
@@ -108,18 +113,12 @@ impl Export {
     fn begin(&self, link: &mut Link) -> Result<()> {
         let warnings = self.load_schema(&mut link.sessions)?;
         let subscribed = link.publish().and_then(|()| {
-            let Link { sessions: Sessions { old, new }, name } = &mut *link;
-            let publisher = literal(&self.publisher);
-            old.execute(&format!(
+            let name = &link.name;
+            link.sessions.old.execute(&format!(
                 "select pg_create_logical_replication_slot('{name}', 'pgoutput') \
                 where not exists (select from pg_replication_slots where slot_name = '{name}')"
             ))?;
-            let create = format!(
-                "create subscription {name} connection {publisher} publication {name} with \
-                 (create_slot = false)"
-            );
-            let subject = "it cannot subscribe (see --publisher)";
-            new.execute(&create).map_err(|failure| failure.of(subject))
+            self.subscribe(link)
         });
         if subscribed.is_err() {
             link.sessions.new.execute("rollback")?;
@@ -131,36 +130,29 @@ impl Export {
         Ok(())
     }
 
+    /// Without the publication, this only tests that PostgreSQL reaches Quorate.
+    fn subscribe(&self, Link { sessions, name }: &mut Link) -> Result<u64> {
+        let publisher = literal(&self.publisher);
+        let create = format!(
+            "create subscription {name} connection {publisher} publication {name} \
+            with (create_slot = false)"
+        );
+        let subject = "it cannot subscribe (see --publisher)";
+        sessions.new.execute(&create).map_err(|failure| failure.of(subject))
+    }
+
     /// Loads roles and schema in a transaction that stays open. Returns what to warn of.
     fn load_schema(&self, sessions: &mut Sessions) -> Result<Vec<String>> {
-        let Sessions { old, new } = &mut *sessions;
-        let is_empty = format!("select not exists (select from {OWN_RELATIONS})");
-        let is_superuser = "select current_setting('is_superuser') = 'on'";
-        let replicates =
-            "select rolsuper or rolreplication from pg_roles where rolname = current_user";
-        let is_recent = "select current_setting('server_version_num')::int >= 150000";
-        let mut blockers = Vec::new();
-        for (holds, otherwise) in [
-            (new.value::<String>(&is_empty)?, "the database at PostgreSQL is not empty"),
-            (new.value(is_superuser)?, "the user at PostgreSQL is no superuser"),
-            (new.value(is_recent)?, "PostgreSQL is older than version 15"),
-            (old.value(replicates)?, "the user at Quorate lacks the REPLICATION attribute"),
-        ] {
-            blockers.extend((holds != "t").then(|| otherwise.to_owned()));
-        }
-        let mut warnings = Vec::new();
-        if blockers.is_empty() {
+        let (mut found, mut warnings) = (blockers::of_servers(sessions)?, Vec::new());
+        if found.is_empty() {
             let dump = dump::schema(&self.quorate, Excluded::default())?;
             let missing = roles::Missing::find(sessions, &dump, &BTreeSet::new())?;
             sessions.new.execute("begin")?;
             warnings = missing.create(&mut sessions.new)?;
-            blockers = load(&mut sessions.new, &dump, |definition| !definition.is_postponed())?;
+            found = load(&mut sessions.new, &dump, |definition| !definition.is_postponed())?;
+            found.extend(blockers::of_tables(sessions)?);
         }
-        blockers.iter().for_each(object);
-        match blockers.len() as u64 {
-            0 => Ok(warnings),
-            count => permanent(format!("{}; nothing was changed", counted(count, "obstacle"))),
-        }
+        blockers::report(&found).map(|()| warnings)
     }
 
     /// Waits until all tables are copied, and until the slot has confirmed this position.
@@ -207,13 +199,30 @@ fn load(
     dump: &Dump,
     is_wanted: impl Fn(&dump::Definition) -> bool,
 ) -> Result<Vec<String>> {
-    new.execute(&dump.preamble)?;
+    // A newer pg_dump has settings that the server may not know.
+    for setting in dump.preamble.lines().filter(|line| !line.trim().is_empty()) {
+        new.attempt(|new| new.execute(setting).map(drop))?;
+    }
     let mut failures = Vec::new();
     for definition in dump.definitions.iter().filter(|it| is_wanted(it)) {
         let refusal = new.attempt(|new| new.execute(&definition.sql).map(drop))?;
         failures.extend(refusal.map(|why| format!("{}: {why}", definition.title)));
     }
     Ok(failures)
+}
+
+/// The tables whose policies also apply to their owners.
+fn forced_tables(session: &mut Session) -> Result<Vec<catalog::Name>> {
+    catalog::relations(session, "TABLE", "c.relforcerowsecurity", &BTreeSet::new())
+}
+
+/// From version 16 on, PostgreSQL applies changes as a table's owner, and fails under a policy. So
+/// row-level security is forced there only by `--finish`.
+fn unforce(new: &mut Session) -> Result<()> {
+    for table in forced_tables(new)? {
+        new.execute(&format!("alter table {} no force row level security", table.sql()))?;
+    }
+    Ok(())
 }
 
 impl Link {
@@ -232,11 +241,11 @@ impl Link {
             "c.relkind = 'r' and c.oid not in (select relid from \
              pg_get_publication_tables('{name}'))"
         );
-        let lacking = "c.relkind = 'r' and c.relreplident <> 'f' and \
-         pg_get_replica_identity_index(c.oid) is null";
         let none = BTreeSet::new();
-        let (lacking, there) =
-            (catalog::relations(old, "TABLE", lacking, &none)?, catalog::tables(new, &none)?);
+        let (lacking, there) = (
+            catalog::relations(old, "TABLE", blockers::LACKS_IDENTITY, &none)?,
+            catalog::tables(new, &none)?,
+        );
         for table in catalog::relations(old, "TABLE", &unpublished, &none)? {
             if !there.contains_key(&table) {
                 warn(format!(
@@ -254,7 +263,7 @@ impl Link {
             }
             old.execute(&format!("alter publication {name} add table only {}", table.sql()))?;
         }
-        Ok(())
+        unforce(new)
     }
 
     /// The subscription goes last, so that an interrupted command finds it again.

@@ -4,15 +4,15 @@
 //! lives. The next changes are read only when the last ones are sent.
 
 use super::{Connection, Ended, now_micros};
-use crate::limits::{KEEPALIVE_INTERVAL, LOGIN_BYTES_MAX, SUBSCRIBER_TIMEOUT};
+use crate::limits::{ATTRIBUTE_INTERVAL, KEEPALIVE_INTERVAL, LOGIN_BYTES_MAX, SUBSCRIBER_TIMEOUT};
 use crate::message_reader::ReadError;
 use crate::wire::backend::{self, Plain};
 use crate::wire::frontend::{FrontendMessage, Malformed};
 use bytes::{Buf, Bytes, BytesMut};
 use keyspace::command::PermissionKind;
-use sql::{Format, state};
+use sql::{Format, Request, Session, state};
 use sql_replication::Lsn;
-use sql_tasks::{Client, SessionRunner, slot_error};
+use sql_tasks::{Answered, Client, SessionRunner, slot_error};
 use table_tasks::ChangeStream;
 use tokio::io::AsyncWriteExt;
 use tokio::time::{Instant, sleep_until};
@@ -42,16 +42,21 @@ impl Connection {
     pub(super) async fn send_stream(
         &mut self,
         runner: &mut SessionRunner,
+        mut session: Box<Session>,
         mut stream: Box<ChangeStream>,
-    ) -> Result<(), Ended> {
+    ) -> Result<Box<Session>, Ended> {
         runner.drop_snapshot();
         self.discard_answer();
         backend::put_copy(&mut self.out, b'W', Format::Text, 0);
         let mut told = Told { position: Lsn(0), at: Instant::now(), is_asked_for: false };
-        let (mut heard_at, mut is_flushed) = (Instant::now(), false);
+        let (mut heard_at, mut checked_at, mut is_flushed) = (told.at, told.at, false);
         loop {
             match self.next_event(&stream, &mut is_flushed, heard_at).await? {
                 Event::Sent => {}
+                Event::Idle if checked_at.elapsed() > ATTRIBUTE_INTERVAL => {
+                    session = self.check_attribute(runner, session).await?;
+                    checked_at = Instant::now();
+                }
                 Event::Idle => self.put_changes(&mut stream, &mut told, heard_at).await?,
                 Event::Received(FrontendMessage::CopyData(status)) => {
                     heard_at = Instant::now();
@@ -81,7 +86,26 @@ impl Connection {
         ["COPY 0", "START_REPLICATION"]
             .iter()
             .for_each(|tag| backend::put_complete(&mut self.out, tag));
-        Ok(())
+        Ok(session)
+    }
+
+    /// Ends the stream if its role has lost the REPLICATION attribute, which each command checks.
+    async fn check_attribute(
+        &mut self,
+        runner: &mut SessionRunner,
+        session: Box<Session>,
+    ) -> Result<Box<Session>, Ended> {
+        let request = Request::Query { text: "IDENTIFY_SYSTEM".to_owned() };
+        let Answered { session, result } =
+            runner.answer(self, session, request, now_micros()).await?;
+        self.discard_answer();
+        runner.drop_snapshot();
+        match result {
+            Err(error) if error.code == state::INSUFFICIENT_PRIVILEGE => {
+                Err(self.dismiss(error.code, &error.message).await)
+            }
+            _ => Ok(session),
+        }
     }
 
     async fn next_event(

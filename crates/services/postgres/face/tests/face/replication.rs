@@ -345,5 +345,36 @@ fn slots_need_the_replication_attribute_and_publications_need_owners() {
         assert_eq!(replication.query(command), ["error 42501"], "{command}");
     }
     run(&mut client, "alter role plain replication; insert into items values (1)");
-    assert_eq!(Subscriber::on(replication, "p").transaction()[1..], ["I N(1,-)"]);
+    let mut subscriber = Subscriber::on(replication, "p");
+    assert_eq!(subscriber.transaction()[1..], ["I N(1,-)"]);
+    run(&mut client, "alter role plain noreplication");
+    let error = subscriber.client.until(b'E').pop().unwrap().1;
+    assert!(String::from_utf8_lossy(&error).contains("42501"));
+
+    run(&mut client, "alter database postgres owner to plain");
+    run(&mut client, "alter database postgres set max_slot_wal_keep_size = 7; set role plain");
+    assert_eq!(
+        client.query("alter database postgres reset max_slot_wal_keep_size"),
+        ["error 42501"]
+    );
+    run(&mut client, "alter database postgres reset all");
+    assert_eq!(server.log_in().query("show max_slot_wal_keep_size")[0], "7MB");
+}
+
+#[test]
+fn a_row_whose_unique_value_is_still_taken_is_inserted_last() {
+    let (server, mut client) = with_slot(
+        "create table list (id int primary key, place int unique);
+        insert into list values (1, 1), (2, 2);
+        create publication p for table list;
+        create publication inserts for table list with (publish = 'insert')",
+    );
+    run(&mut client, "update list set place = place + 1; insert into list values (3, 9)");
+    let all = ["D K(1,-)", "U N(2,3)", "I N(1,2)", "I N(3,9)"];
+    assert_eq!(Subscriber::of(&server, "p").transaction()[1..], all);
+    assert_eq!(Subscriber::of(&server, "inserts").transaction()[1..], ["I N(3,9)"]);
+    let listed =
+        "select (pg_get_publication_tables(variadic array_agg(pubname::text))).relid::regclass
+        from pg_publication";
+    assert_eq!(client.query(listed), ["list", "list", "SELECT 2"]);
 }

@@ -65,12 +65,30 @@ impl Published {
             RowChange::Update { old, new } => (Action::Update, Some(old), Some(new)),
             RowChange::Delete(old) => (Action::Delete, Some(old), None),
         };
+        self.add(context, action, old, new)
+    }
+
+    /// Fails if it publishes this action, and a subscriber could not find the row.
+    pub(crate) fn require_identity(&self, action: Action) -> Result<()> {
+        let lacks =
+            self.identity.is_empty() && self.table.replica_identity != ReplicaIdentity::Full;
+        if self.sends(action) && (lacks || self.uncovered & action.bit() != 0) {
+            return Err(self.lacks_identity(action).into());
+        }
+        Ok(())
+    }
+
+    pub(crate) fn add(
+        &self,
+        context: &mut Context,
+        action: Action,
+        old: Option<&[Datum]>,
+        new: Option<&[Datum]>,
+    ) -> Result<()> {
         if !self.sends(action) {
             return Ok(());
         }
-        if old.is_some() && (self.identity.is_empty() || self.uncovered & action as u8 != 0) {
-            return Err(self.lacks_identity(action).into());
-        }
+        old.map_or(Ok(()), |_| self.require_identity(action))?;
         for row in old.into_iter().chain(new) {
             context.work.reserve_for(row, 4)?;
         }
@@ -94,7 +112,7 @@ impl Published {
     }
 
     pub(crate) fn sends(&self, action: Action) -> bool {
-        self.actions & action as u8 != 0
+        self.actions & action.bit() != 0
     }
 
     fn has_other_identity(&self, old: &[Datum], new: &[Datum]) -> bool {
@@ -130,12 +148,15 @@ impl Published {
 
     fn lacks_identity(&self, action: Action) -> Error {
         let (verb, doing, done) = match action {
-            Action::Update => ("update", "updating", "updates"),
-            _ => ("delete from", "deleting from", "deletes"),
+            Action::Delete => ("delete from", "deleting from", "deletes"),
+            _ => ("update", "updating", "updates"),
         };
         let message = format!("cannot {verb} table \"{}\"", self.table.name);
         if !self.identity.is_empty() {
-            let detail = "Column list used by the publication does not cover the replica identity.";
+            let detail = match self.identity.iter().all(|column| self.columns.contains(column)) {
+                true => "Column list used by the publication does not cover the replica identity.",
+                false => "Replica identity must not contain unpublished generated columns.",
+            };
             return Error::new(state::INVALID_COLUMN_REFERENCE, message).detail(detail);
         }
         let message =

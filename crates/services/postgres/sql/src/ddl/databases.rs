@@ -193,16 +193,24 @@ fn set(
         SettingChange::ResetAll => (None, None),
     };
     key.iter().zip(&value).try_for_each(|(key, value)| context.check_setting(key, value))?;
-    if let Some(name) = key.as_deref().filter(|key| OF_DATABASES.contains(key) && value.is_some()) {
-        if role.is_some() {
+    let is_superuser = context.principal()?.attributes.superuser;
+    if let Some(name) = key.as_deref().filter(|key| OF_DATABASES.contains(key)) {
+        if role.is_some() && value.is_some() {
             return Err(only_of_databases(name).into());
         }
-        if !context.principal()?.attributes.superuser {
+        if role.is_none() && !is_superuser {
             let message = format!("permission denied to set parameter \"{name}\"");
             return refuse(state::INSUFFICIENT_PRIVILEGE, message);
         }
     }
+    // RESET ALL leaves what only a superuser may reset.
+    let kept = database.filter(|_| key.is_none() && role.is_none() && !is_superuser);
+    let kept = kept.map(|database| databases.settings_of(database, "")).unwrap_or_default();
+    let kept = OF_DATABASES.map(|name| Some((name, kept.get(name)?.to_string())));
     databases.set(database, role, key.as_deref(), value.as_deref());
+    for (name, value) in kept.into_iter().flatten() {
+        databases.set(database, role, Some(name), Some(&value));
+    }
     let (most, permissions) =
         (crate::limits::INITIAL_SETTINGS_BYTES, context.principal()?.permissions);
     let is_limited = value.is_some() && !permissions.is_root && !permissions.manages_databases;

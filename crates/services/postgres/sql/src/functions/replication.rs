@@ -13,11 +13,11 @@ use super::{Function, function};
 use crate::context::Context;
 use crate::outcome::{Result, refuse};
 use crate::plan::Signature;
+use crate::settings::PostgresVersion;
 
 const CREATE: &str = "pg_create_logical_replication_slot";
 const ADVANCE: &str = "pg_replication_slot_advance";
 const TABLES: &str = "pg_get_publication_tables";
-const TEXT_ARRAY: u32 = 1009;
 
 pub(super) static FUNCTIONS: &[Function] = &[
     function(CREATE, &[NAME, NAME], RECORD, create).volatile(),
@@ -30,8 +30,7 @@ pub(super) static FUNCTIONS: &[Function] = &[
     })
     .volatile(),
     function(ADVANCE, &[NAME, PG_LSN], RECORD, advance).volatile(),
-    function(TABLES, &[TEXT], RECORD, tables).stable().set(),
-    function(TABLES, &[TEXT_ARRAY], RECORD, tables).stable().set(),
+    function(TABLES, &[TEXT], RECORD, tables).stable().variadic().set(),
     function("pg_get_replica_identity_index", &[REGCLASS], REGCLASS, |c, a, _| {
         let table = c.catalog()?.relation(oid_of(&a[0])).cloned();
         let index = table.as_ref().and_then(|table| table.identity_index());
@@ -78,14 +77,13 @@ fn advance(context: &mut Context, arguments: &[Datum], _: &Signature) -> Result<
     Ok(record(ADVANCE, vec![arguments[0].clone(), of_number(lsn.0)]))
 }
 
-/// Takes one name, as PostgreSQL 15 does, or an array of them, as later versions do.
 fn tables(context: &mut Context, arguments: &[Datum], _: &Signature) -> Result<Datum> {
-    let names = match &arguments[0] {
-        Datum::Array(names) => &names.values[..],
-        name => std::slice::from_ref(name),
+    let names = match arguments {
+        [Datum::Array(names)] => &names.values[..],
+        names => names,
     };
     let (catalog, mut publications, mut rows) = (context.catalog()?, Vec::new(), Vec::new());
-    for name in names.iter().map(text) {
+    for name in names.iter().filter(|name| !name.is_null()).map(text) {
         let Some(publication) = catalog.publication_named(&name) else {
             return refuse(
                 state::UNDEFINED_OBJECT,
@@ -106,7 +104,7 @@ fn tables(context: &mut Context, arguments: &[Datum], _: &Signature) -> Result<D
             // Version 15 names only the columns of a list.
             let has_list =
                 publication.tables.get(&table.oid).is_some_and(|it| it.columns.is_some());
-            let is_named = has_list || matches!(arguments[0], Datum::Array(_));
+            let is_named = has_list || context.version() != PostgresVersion::V15;
             let columns = if is_named { columns } else { Datum::Null };
             let [publication, table] =
                 [publication.oid, table.oid].map(|oid| Datum::Int(oid.into()));

@@ -127,6 +127,10 @@ impl Session {
         from: Lsn,
         options: &[(String, Option<String>)],
     ) -> Result<()> {
+        if self.block.as_ref().is_some_and(|block| block.explicit) {
+            let message = "START_REPLICATION cannot run inside a transaction block";
+            return refuse(state::ACTIVE_TRANSACTION, message);
+        }
         let (mut version, mut publications) = (None, Vec::new());
         for (option, value) in options {
             let value = value.as_deref().unwrap_or("true");

@@ -300,27 +300,36 @@ impl TableWriter {
         if self.changes_record_key(change, context)? {
             capture::record(context, &self.table, &change.key, RowChange::Delete(&change.old))?;
         }
-        self.publish_update(change, moves, context)?;
+        self.publish_update(change, context)?;
         self.remove_entries(&change.key, &change.old, Some(&change.new), moves, context)?;
         if moves { Ok(()) } else { self.replace_row(change, &stored, context) }
     }
 
-    /// A subscriber checks each row at once. So if another row of the statement still has the new
-    /// key, this one is deleted now, and inserted after all have left their keys.
-    fn publish_update(&self, change: &Change, moves: bool, context: &mut Context) -> Result<()> {
+    /// A subscriber checks each row at once. So if another row of the statement still has one of
+    /// the new unique keys, this one is deleted now, and inserted after all have left their keys.
+    fn publish_update(&self, change: &Change, context: &mut Context) -> Result<()> {
         let (Some(published), Change { old, new, .. }) = (&self.published, change) else {
             return Ok(());
         };
-        if let Some(primary) = self.primary().filter(|_| moves)
-            && let Some(entry) = primary.entry(new, &[], context)?
-        {
-            let can_split = published.sends(Action::Insert) && published.sends(Action::Delete);
-            if can_split && context.get(&entry.key, Check::Never)?.is_some() {
-                context.transaction.late_inserts.insert(entry.key);
-                return published.record(context, RowChange::Delete(old));
-            }
-            context.transaction.late_inserts.remove(&entry.key);
+        if !published.sends(Action::Update) {
+            return Ok(());
         }
+        let (mut key, mut is_taken) = (change.key.clone(), false);
+        for writer in self.indexes.iter().filter(|it| it.index.unique && !it.is_unchanged(old, new))
+        {
+            let Some(entry) = writer.entry(new, &[], context)?.filter(|it| it.unique) else {
+                continue;
+            };
+            if writer.entry(old, &[], context)?.is_none_or(|own| own.key != entry.key) {
+                is_taken = is_taken || context.get(&entry.key, Check::Never)?.is_some();
+                key = if writer.index.primary { entry.key } else { key };
+            }
+        }
+        if is_taken {
+            context.transaction.late_inserts.insert(key);
+            return published.add(context, Action::UpdateAsDelete, Some(old), None);
+        }
+        context.transaction.late_inserts.remove(&key);
         published.record(context, RowChange::Update { old, new })
     }
 
@@ -341,11 +350,11 @@ impl TableWriter {
             key = self.new_key(&change.new, context)?;
             self.write_witness(&key, context)?;
             context.note_written(&key)?;
-            if let Some(published) = &self.published
-                && context.transaction.late_inserts.remove(&key)
-            {
-                published.record(context, RowChange::Create(&change.new))?;
-            }
+        }
+        if let Some(published) = &self.published
+            && context.transaction.late_inserts.remove(&key)
+        {
+            published.add(context, Action::UpdateAsInsert, None, Some(&change.new))?;
         }
         self.write_changed_entries(&key, change, context)?;
         let kept = (key == change.key).then_some(&change.old[..]);

@@ -48,7 +48,7 @@ drop publication if exists missing;
 -- Updates and deletions need a replica identity.
 insert into b values (1);
 update b set n = 2;
-delete from b;
+delete from b where false;
 alter table b replica identity full;
 update only b set n = 2;
 insert into a values (1, 'x');

@@ -7,7 +7,7 @@ use super::super::session::{Session, literal};
 use super::super::{
     Checksums, Sessions, catalog, checksums, cutover, large_objects, materialized_views,
 };
-use super::{Export, Link, load};
+use super::{Export, Link, forced_tables, load, unforce};
 use crate::failure::{Failure, Result, permanent, retrying};
 use crate::progress::{object, say};
 
@@ -67,7 +67,15 @@ impl Export {
         if !differences.is_empty() {
             return permanent("the databases differ; the export is not finished");
         }
-        retrying(|_| self.connect()?.remove())?;
+        retrying(|_| {
+            let link = &mut self.connect()?;
+            for table in forced_tables(&mut link.sessions.old)? {
+                let force =
+                    format!("alter table if exists {} force row level security", table.sql());
+                link.sessions.new.execute(&force)?;
+            }
+            link.remove()
+        })?;
         say("finished: point the applications at PostgreSQL");
         Ok(())
     }
@@ -91,6 +99,7 @@ impl Export {
         session.execute("begin")?;
         differences.extend(load(&mut session, dump, |it| !accepted.contains(&it.title))?);
         session.execute("commit")?;
+        [&mut session, &mut *new].into_iter().try_for_each(unforce)?;
         let [wanted, found] =
             [&scratch, &self.postgres].map(|it| dump::schema(it, Excluded::default()));
         new.execute(&drop)?;
@@ -101,7 +110,7 @@ impl Export {
                 (wanted, found) if wanted == found => continue,
                 (_, None) => "it is missing at PostgreSQL",
                 (None, _) => "only PostgreSQL has it",
-                _ => "its definition at PostgreSQL differs",
+                _ => "its definition or its owner at PostgreSQL differs",
             };
             differences.push(format!("{title}: {flaw}"));
         }
