@@ -271,6 +271,8 @@ fn busy_tables_are_published_without_an_error_for_their_writers() {
 #[test]
 fn a_slot_beyond_its_limit_is_lost_and_says_so() {
     let (server, mut client) = with_slot(SCHEMA);
+    // Its new group is younger than the change log.
+    run(&mut client, "alter database postgres move");
     run(&mut client, "alter database postgres set max_slot_wal_keep_size = '1MB'");
     run(
         &mut client,

@@ -13,9 +13,10 @@ use clocks::{GroupId, Monotonic};
 use mutants::Threshold;
 use sql_replication::limits::{REPLICATION_LEVEL, SHORT_DISK_BYTES};
 use sql_replication::{ChangeLog, LogHead, Loss, Slot, SlotState};
-use sql_rows::{Reader, Span, Timestamp};
+use sql_rows::{Read, Reader, Span, Timestamp};
 use sql_transactions::Direction;
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, OnceLock};
 use store::StoreFailure;
 use tasks::{Host, SharedHost};
@@ -27,6 +28,8 @@ pub(crate) struct Trimmers {
     /// By database, for the logs whose groups this member leads.
     logs: Mutex<BTreeMap<u32, Trimmed>>,
     is_disk_short: OnceLock<DiskCheck>,
+    /// So many groups have the list of logs, or are being sent it by this member.
+    listing_groups: AtomicUsize,
 }
 
 #[derive(Default)]
@@ -60,8 +63,9 @@ impl Tables {
     /// Begins to trim the logs that may need it. Call it from time to time.
     pub(crate) fn trim_logs(self: &Arc<Tables>, host: &SharedHost) {
         let routes = self.routes();
-        let groups = routes.iter().flat_map(|routes| routes.groups()).copied();
-        let led = groups.filter(|group| host.leads(*group).is_some());
+        let groups = routes.as_ref().map_or(&[][..], |routes| routes.groups());
+        self.send_list(host, groups);
+        let led = groups.iter().copied().filter(|group| host.leads(*group).is_some());
         // A node whose engine fails stops by itself.
         let found = led.flat_map(|group| logs_of(&**host, group).unwrap_or_default());
         let (found, now): (BTreeMap<_, _>, _) = (found.collect(), host.now());
@@ -89,6 +93,30 @@ impl Tables {
                 }));
             }
         }
+    }
+
+    /// A leader finds its logs in its own group's list, but a new group gets only the shared rows
+    /// that are written after it has joined. So the first group's leader writes the list again.
+    fn send_list(self: &Arc<Tables>, host: &SharedHost, groups: &[GroupId]) {
+        let [first, _, ..] = *groups else { return };
+        let listing = &self.trimmers.listing_groups;
+        if host.leads(first).is_none() || listing.load(Relaxed) == groups.len() {
+            return;
+        }
+        let Ok(reader) = Reader::open(&host.engine(), first) else { return };
+        let (span, since) = (ChangeLog::all_keys(), reader.clock());
+        let Ok(list) = reader.scan(&span, Direction::Ascending, usize::MAX, since) else { return };
+        listing.store(groups.len(), Relaxed);
+        if list.is_empty() {
+            return;
+        }
+        let writes = list.into_iter().map(|(key, value)| (key, Some(value))).collect();
+        let (tables, sending) = (Arc::clone(self), Arc::clone(host));
+        host.spawn(Box::pin(async move {
+            if tables.commit_slots(&sending, vec![Read { span, since }], writes).await != Ok(true) {
+                tables.trimmers.listing_groups.store(0, Relaxed);
+            }
+        }));
     }
 
     /// Returns what is left of the backlog.
