@@ -92,8 +92,9 @@ def check_balances(subscribers: list[str]) -> None:
 
 
 def is_confirmed(publisher: str) -> bool:
-    lags = query(publisher, "select pg_current_wal_lsn() - confirmed_flush_lsn from pg_replication_slots")
-    return len(lags) == 3 and all(lag <= 0 for (lag,) in lags)
+    """Debezium is left out, because it confirms a transaction only with a row of the next one."""
+    confirmed = "select confirmed_flush_lsn >= pg_current_wal_lsn() from pg_replication_slots"
+    return query(publisher, f"{confirmed} where slot_name <> 'debezium'") == [(True,), (True,)]
 
 
 def rows_of_debezium() -> dict[str, dict[int, int]]:
@@ -106,6 +107,15 @@ def rows_of_debezium() -> dict[str, dict[int, int]]:
                 key, balance = TABLES[name.removeprefix("pgbench_")]
                 rows[name.removeprefix("pgbench_")][int(values[key])] = int(values[balance])
     return rows
+
+
+def has_debezium_all_rows(publisher: str) -> bool:
+    followed = rows_of_debezium()
+    for table, (key, balance) in TABLES.items():
+        rows = {row[key]: row[balance] for row in query(publisher, f"table pgbench_{table}")}
+        if not rows or followed[table] != rows:
+            return False
+    return True
 
 
 def disturb(cluster: Cluster, subscribers: list[str], connector: list[subprocess.Popen[bytes]]) -> None:
@@ -149,15 +159,13 @@ def subscribers_follow_through_kills_a_move_and_large_changes(cluster: Cluster, 
             with repeated(partial(check_balances, subscribers), 0.2 * SCALE):
                 disturb(cluster, subscribers, connector)
         until(lambda: is_confirmed(publisher), PATIENCE, "the slots stay behind")
+        until(lambda: has_debezium_all_rows(publisher), PATIENCE, "Debezium has other rows")
     finally:
         connector[0].kill()
-    followed = rows_of_debezium()
-    for table, (key, balance) in TABLES.items():
+    for table in TABLES:
         expected = query(publisher, CHECKSUM.format(table))
         for subscriber in subscribers:
             equal(query(subscriber, CHECKSUM.format(table)), expected)
-        rows = {row[key]: row[balance] for row in query(publisher, f"table pgbench_{table}")}
-        assert rows and followed[table] == rows, f"Debezium has other {table}"
 
 
 def slots_are_lost_after_a_restore(cluster: Cluster, subscribers: list[str]) -> None:
