@@ -91,6 +91,10 @@ def check_balances(subscribers: list[str]) -> None:
         assert len(set(sums)) == 1, f"the balances of {subscriber} are {sums}"
 
 
+def has_copied(subscriber: str) -> bool:
+    return len(query(subscriber, "select 1 from pg_subscription_rel where srsubstate = 'r'")) == len(TABLES)
+
+
 def is_confirmed(publisher: str) -> bool:
     """Debezium is left out, because it confirms a transaction only with a row of the next one."""
     confirmed = "select confirmed_flush_lsn >= pg_current_wal_lsn() from pg_replication_slots"
@@ -154,8 +158,7 @@ def subscribers_follow_through_kills_a_move_and_large_changes(cluster: Cluster, 
         with repeated(partial(pgbench, publisher), 0):
             for number, subscriber in enumerate(subscribers):
                 query(subscriber, f"create subscription s{number} connection '{publisher}' publication bank")
-                ready = "select 1 from pg_subscription_rel where srsubstate = 'r'"
-                until(partial(lambda it: len(query(it, ready)) == 4, subscriber), PATIENCE, "the first copy does not end")
+                until(partial(has_copied, subscriber), PATIENCE, "the first copy does not end")
             with repeated(partial(check_balances, subscribers), 0.2 * SCALE):
                 disturb(cluster, subscribers, connector)
         until(lambda: is_confirmed(publisher), PATIENCE, "the slots stay behind")
