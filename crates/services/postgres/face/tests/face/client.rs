@@ -56,9 +56,10 @@ impl Server {
             let core = node.handle().cluster().expect("the engine works");
             let own: NodeId = node.handle().member_id();
             let addresses = core.addresses(own).expect("the engine works");
-            // After a restart, the cluster still lists the port of the last process.
-            let listens =
-                |address: &str| old_address != Some(address) || TcpStream::connect(address).is_ok();
+            // After a restart, the cluster still lists the port of the last process. Another test
+            // may listen there by now, and only seldom does this node get the same port again.
+            let is_late = Instant::now() + TIMEOUT / 2 > give_up;
+            let listens = |address: &str| old_address != Some(address) || is_late;
             let mut own = addresses.into_iter().filter(|own| own.face == "postgres");
             if let Some(own) = own.find(|own| listens(&own.address)) {
                 break own.address;
