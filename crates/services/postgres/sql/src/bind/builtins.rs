@@ -248,10 +248,12 @@ fn as_declared(found: u32, declared: u32) -> u32 {
 mod tests {
     use super::*;
 
-    /// The binder uses these for syntax and in its views. They have no declaration.
+    /// The binder uses these for syntax and in its views. They have no declaration, and neither has
+    /// the form of a function that a later version of PostgreSQL has added.
     const UNDECLARED: &str = "_pg_truetypid _pg_truetypmod all_match any_matches current_date
         current_time greatest has_no_null has_only_nulls least localtime localtimestamp
-        record_of_json records_of_json sequence_state similar_to subscript with_part with_slice";
+        pg_create_logical_replication_slot record_of_json records_of_json sequence_state similar_to
+        subscript with_part with_slice";
 
     #[test]
     fn every_function_of_the_binder_is_listed() {
