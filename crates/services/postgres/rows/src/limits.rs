@@ -26,8 +26,9 @@ pub const STORAGE_BYTES: usize = 4;
 pub const ABANDONED_STORAGES: u32 = 5;
 /// Holds the last number of each sequence.
 pub const SEQUENCE_STORAGE: u32 = 3;
-/// All groups have the rows of these storages: definitions, on which every transaction depends and
-/// which few change. They can be checked at any group, and are written at all of them.
+/// All groups share the rows of these storages: definitions, on which every transaction depends and
+/// which few change. They can be checked at any group, and are written at all of them. A group
+/// lacks those written before it joined, so only the first group has all their values.
 pub const SHARED_STORAGES: [u32; 2] = [1, ABANDONED_STORAGES];
 /// A transaction that writes a row here is refused below feature level 4: it also writes
 /// definitions that older members cannot read.
