@@ -3,15 +3,19 @@
 //!
 //! Each change brings the whole old row, which must be the subscriber's. So a change that is
 //! missing, repeated or out of order shows at once. The amounts must add up after each transaction.
+//! In the end the subscriber confirms everything, and the log must become empty.
 
 use super::connection::{Connection, Member};
 use super::ledger::{SharedLedger, Stop};
 use crate::cluster::witness::{Violation, violation};
 use crate::mark::Mark;
 use bytes::{Buf, Bytes};
+use clocks::GroupId;
 use determinism::{Chance, Rng};
 use sql::{Error, state};
-use sql_replication::{Lsn, Message};
+use sql_replication::{ChangeLog, Lsn, Message};
+use sql_rows::Reader;
+use sql_transactions::Direction;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -282,5 +286,51 @@ pub(super) async fn judge_subscriber(
     if followed != rows {
         violation(FOLLOWS, format!("the subscriber has {followed:?}, the table {rows:?}"))?;
     }
+    confirm_all(connection, ledger, (end, rows)).await?;
+    for group in member.tables.routes().iter().flat_map(|routes| routes.groups()).copied() {
+        let changes = member.host.read(move |engine| {
+            Reader::open(engine, group).ok().and_then(|reader| count_changes(&reader))
+        });
+        check_deleted(group, changes.await.flatten())?;
+    }
     Ok(())
+}
+
+async fn confirm_all(
+    connection: &mut Connection,
+    ledger: &SharedLedger,
+    (position, rows): (Lsn, Rows),
+) -> Result<(), Stop> {
+    let slot = ledger.lock().subscribers.stored.as_ref().expect("it has subscribed").slot;
+    ledger.lock().subscribers.store(Copy { slot, position, rows });
+    let advance = format!(
+        "select pg_replication_slot_advance(slot_name, '{position}') from pg_replication_slots
+        where confirmed_flush_lsn < '{position}'"
+    );
+    match connection.query(&advance).await {
+        Err(error) if [state::UNDEFINED_OBJECT, state::OBJECT_IN_USE].contains(&error.code) => {
+            Err(Error::new(state::IO_ERROR, error.message.clone()).into())
+        }
+        advanced => Ok(advanced.map(|_| ())?),
+    }
+}
+
+/// The packs of changes in a group's logs. `None` while they cannot be read.
+fn count_changes(reader: &Reader) -> Option<usize> {
+    let scan = |span| reader.scan(&span, Direction::Ascending, usize::MAX, reader.clock()).ok();
+    let mut packs = 0;
+    for (_, log) in scan(ChangeLog::all_keys())? {
+        let rows = ChangeLog::decode(log).expect("memory does not fail").rows();
+        if reader.shards().ok()?.has(&rows) {
+            packs += scan(rows)?.iter().filter(|(key, _)| ChangeLog::weight(key) > 0).count();
+        }
+    }
+    Some(packs)
+}
+
+fn check_deleted(group: GroupId, packs: Option<usize>) -> Result<(), Error> {
+    match packs {
+        Some(0) => Ok(()),
+        _ => Err(Error::new(state::IO_ERROR, format!("{group} keeps {packs:?} confirmed packs"))),
+    }
 }
