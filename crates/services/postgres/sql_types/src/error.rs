@@ -145,6 +145,7 @@ pub mod state {
     pub const LOCK_NOT_AVAILABLE: SqlState = SqlState("55P03");
     pub const QUERY_CANCELED: SqlState = SqlState("57014");
     pub const ADMIN_SHUTDOWN: SqlState = SqlState("57P01");
+    pub const CANNOT_CONNECT_NOW: SqlState = SqlState("57P03");
     pub const IO_ERROR: SqlState = SqlState("58030");
     pub const SNAPSHOT_TOO_OLD: SqlState = SqlState("72000");
     pub const SEQUENCE_LIMIT: SqlState = SqlState("2200H");

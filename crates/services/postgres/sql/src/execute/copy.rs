@@ -5,6 +5,7 @@ mod encoding;
 mod lines;
 
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -274,6 +275,7 @@ fn start_in(context: &mut Context, copy: &Copy) -> Result<Running> {
         lines,
         binary: BinaryRows::default(),
         waiting: VecDeque::new(),
+        line_places: VecDeque::new(),
         announced: 0,
         count: 0,
         read: 0,
@@ -319,6 +321,8 @@ pub(crate) struct CopyIn {
     binary: BinaryRows,
     /// Rows that were read and not written yet.
     waiting: VecDeque<Result<Vec<Field>, Error>>,
+    /// Where `lines` has the text of each, for errors.
+    line_places: VecDeque<Option<Range<usize>>>,
     /// How many of them have their checks announced.
     announced: usize,
     /// Rows that were written.
@@ -339,7 +343,10 @@ impl CopyIn {
             self.binary.add(data);
         } else {
             match self.encoding.decode(data) {
-                Ok(text) => self.lines.add(&text),
+                Ok(text) => {
+                    self.line_places.iter_mut().for_each(|place| *place = None);
+                    self.lines.add(&text);
+                }
                 Err(error) => self.undecodable = Some(error),
             }
         }
@@ -366,6 +373,7 @@ impl CopyIn {
             })?;
             context.temp_space.progress.add_rows(done);
             self.waiting.drain(..done);
+            self.line_places.drain(..done);
             self.announced = self.announced.saturating_sub(done);
             self.read += done as u64;
             self.count += written;
@@ -408,6 +416,7 @@ impl CopyIn {
             };
             let Some(next) = next.transpose() else { break };
             self.waiting.push_back(next);
+            self.line_places.push_back(self.lines.take_last());
         }
         self.waiting.len() >= count
     }
@@ -443,11 +452,17 @@ impl CopyIn {
     fn located(&self, fail: Fail, place: usize) -> Fail {
         let Fail::Error(mut error) = fail else { return fail };
         let line = self.read + place as u64 + 1 + u64::from(self.options.header);
+        // PostgreSQL checks indexes for many rows at once, when it has their text no more.
+        let is_of_index =
+            [state::UNIQUE_VIOLATION, state::EXCLUSION_VIOLATION].contains(&error.code);
+        let text = self.line_places.get(place).cloned().flatten().filter(|_| !is_of_index);
+        let text = text.and_then(|text| self.lines.text(text));
+        let text = text.map(|text| format!(": \"{}\"", beginning(text))).unwrap_or_default();
         let (known, place) =
             (error.context.take(), format!("COPY {}, line {line}", self.table.name));
         error.context = Some(match (known, error.has_call_stack) {
-            (Some(calls), true) => format!("{calls}\n{place}"),
-            (column, _) => place + &column.unwrap_or_default(),
+            (Some(calls), true) => format!("{calls}\n{place}{text}"),
+            (column, _) => place + &column.unwrap_or(text),
         });
         Fail::Error(error)
     }

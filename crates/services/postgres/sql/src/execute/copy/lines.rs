@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use sql_syntax::session::{CopyFormat, CopyOptions};
 use sql_types::error::{Error, state};
+use std::ops::Range;
 
 pub(super) enum Field {
     Null,
@@ -15,7 +16,9 @@ pub(super) struct Lines {
     data: Vec<u8>,
     /// Where the next line begins.
     at: usize,
-    /// So many bytes of it were searched for its end …
+    /// Where the line is that [`Lines::next`] has just read.
+    last: Option<Range<usize>>,
+    /// So many bytes of the next line were searched for its end …
     searched: usize,
     /// … and whether they end within quotes, and after an escape.
     within: (bool, bool),
@@ -54,6 +57,7 @@ impl Lines {
         Self {
             data: Vec::new(),
             at: 0,
+            last: None,
             searched: 0,
             within: (false, false),
             line_end: None,
@@ -76,6 +80,15 @@ impl Lines {
         if !self.ended {
             self.data.extend_from_slice(data);
         }
+    }
+
+    /// The place of the line that was just read. It is valid until more data is added.
+    pub(super) fn take_last(&mut self) -> Option<Range<usize>> {
+        self.last.take()
+    }
+
+    pub(super) fn text(&self, place: Range<usize>) -> Option<&str> {
+        std::str::from_utf8(self.data.get(place)?).ok()
     }
 
     /// What is left is a line, too.
@@ -137,6 +150,7 @@ impl Lines {
             };
             let line = rest[..length].strip_suffix(b"\r").unwrap_or(&rest[..length]);
             let line = std::str::from_utf8(line).map_err(|_| invalid_bytes(""))?;
+            self.last = Some(self.at..self.at + line.len());
             let fields = match line {
                 "\\." => {
                     self.ended = true;
@@ -156,6 +170,7 @@ impl Lines {
             } else if !std::mem::take(&mut self.skips_header) {
                 return Ok(Some(fields));
             }
+            self.last = None;
         }
     }
 }
