@@ -177,6 +177,12 @@ pub enum Bug {
     CopyTooLarge,
     /// A removal leaves a group on a single member, although others could have a copy.
     LastCopyLeft,
+    /// An empty node founds a cluster without the founders that do not reply.
+    FoundsBesideAbsent,
+    /// An empty node adopts a founding after it has told another first founder that it is empty.
+    StaleFoundingAdopted,
+    /// An empty node replaces a member that is still connected.
+    RunningMemberReplaced,
     /// A restored cluster gives new producers ids that the old one had given to others.
     RestoredIdsRepeated,
     /// Leaders of a restored cluster have terms that clients know from the old one.
@@ -489,7 +495,7 @@ impl Bug {
     ];
 
     /// Those that a simulation catches.
-    pub const ALL: [Bug; 154] = [
+    pub const ALL: [Bug; 157] = [
         Bug::VoteBeforeSync,
         Bug::StaleWriteCounts,
         Bug::LeaseFromReply,
@@ -547,6 +553,9 @@ impl Bug {
         Bug::LackingDropped,
         Bug::CopyTooLarge,
         Bug::LastCopyLeft,
+        Bug::FoundsBesideAbsent,
+        Bug::StaleFoundingAdopted,
+        Bug::RunningMemberReplaced,
         Bug::RestoredIdsRepeated,
         Bug::RestoredTermsRepeated,
         Bug::ForgetAhead,

@@ -90,18 +90,20 @@ impl Answer {
 
     /// Appends the answer as a frame.
     pub fn encode(&self, out: &mut BytesMut) {
-        encode_frame(out, kind::ANSWER, |out| {
-            out.put_u64(self.cluster_id);
-            out.put_u32(self.cluster_feature_level);
-            let members = &self.members[..self.members.len().min(MEMBERS_MAX)];
-            out.put_u32(u32::try_from(members.len()).expect("the bound is below 2^32"));
-            for member in members {
-                out.put_u64(member.id.0);
-                put_text(out, &member.name, NAME_BYTES_MAX);
-                out.put_u8(u8::from(member.is_learner) | (u8::from(member.has_started) << 1));
-                put_addresses(out, &member.addresses);
-            }
-        });
+        encode_frame(out, kind::ANSWER, |out| self.put(out));
+    }
+
+    pub(super) fn put(&self, out: &mut BytesMut) {
+        out.put_u64(self.cluster_id);
+        out.put_u32(self.cluster_feature_level);
+        let members = &self.members[..self.members.len().min(MEMBERS_MAX)];
+        out.put_u32(u32::try_from(members.len()).expect("the bound is below 2^32"));
+        for member in members {
+            out.put_u64(member.id.0);
+            put_text(out, &member.name, NAME_BYTES_MAX);
+            out.put_u8(u8::from(member.is_learner) | (u8::from(member.has_started) << 1));
+            put_addresses(out, &member.addresses);
+        }
     }
 
     /// Reads the answer to a question. The inner error is the refusal that was received.
@@ -115,18 +117,23 @@ impl Answer {
             }
         }
         let mut input = Cursor::new(frame.payload);
+        let answer = Answer::get(&mut input)?;
+        input.finish()?;
+        Ok(Ok(answer))
+    }
+
+    pub(super) fn get(input: &mut Cursor) -> Result<Answer, DecodeError> {
         let cluster_id = input.u64("the answer's cluster id")?;
         let cluster_feature_level = input.u32("the answer's feature level")?;
         let count = input.count("the answer's members", MEMBER_BYTES_MIN, MEMBERS_MAX)?;
-        let members = (0..count).map(|_| member(&mut input)).collect::<Result<_, _>>()?;
-        input.finish()?;
-        Ok(Ok(Answer { cluster_id, cluster_feature_level, members }))
+        let members = (0..count).map(|_| member(input)).collect::<Result<_, _>>()?;
+        Ok(Answer { cluster_id, cluster_feature_level, members })
     }
 }
 
 fn member(input: &mut Cursor) -> Result<DiscoveredMember, DecodeError> {
     let id = input.node("a member's id")?;
-    let name = text(input.bytes("a member's name")?, NAME_BYTES_MAX, "a member's name")?;
+    let name = name(input)?;
     let field = "a member's flags";
     let flags = match input.u8(field)? {
         flags @ 0..=3 => flags,
@@ -136,6 +143,15 @@ fn member(input: &mut Cursor) -> Result<DiscoveredMember, DecodeError> {
     Ok(DiscoveredMember { id, name, is_learner, has_started, addresses: addresses(input)? })
 }
 
+/// A name may have spaces, but no control characters.
+pub(super) fn name(input: &mut Cursor) -> Result<String, DecodeError> {
+    let field = "a member's name";
+    match String::from_utf8(input.bytes(field)?.to_vec()) {
+        Ok(name) if name.len() <= NAME_BYTES_MAX && !name.contains(char::is_control) => Ok(name),
+        _ => Err(DecodeError::Invalid { field }),
+    }
+}
+
 fn addresses(input: &mut Cursor) -> Result<Vec<String>, DecodeError> {
     let field = "an address";
     let count = input.count("the number of addresses", 4, ADDRESSES_MAX)?;
@@ -143,7 +159,7 @@ fn addresses(input: &mut Cursor) -> Result<Vec<String>, DecodeError> {
 }
 
 /// Reads a text without spaces and control characters, since it is written to files and terminals.
-fn text(bytes: Bytes, max: usize, field: &'static str) -> Result<String, DecodeError> {
+pub(super) fn text(bytes: Bytes, max: usize, field: &'static str) -> Result<String, DecodeError> {
     match String::from_utf8(bytes.to_vec()) {
         Ok(text) if text.len() <= max && !text.contains(|c: char| c.is_control() || c == ' ') => {
             Ok(text)
@@ -160,7 +176,7 @@ fn put_addresses(out: &mut BytesMut, addresses: &[String]) {
     }
 }
 
-fn put_text(out: &mut BytesMut, text: &str, max: usize) {
+pub(super) fn put_text(out: &mut BytesMut, text: &str, max: usize) {
     let end = text.floor_char_boundary(max);
     out.put_u32(u32::try_from(end).expect("the bound is below 2^32"));
     out.put_slice(&text.as_bytes()[..end]);

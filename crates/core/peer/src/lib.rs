@@ -11,6 +11,7 @@
 //! Not here: sockets, queues and reconnecting (`node`), the meaning of a message (`consensus`,
 //! `replica`).
 
+mod applicant;
 mod consensus_codec;
 mod cursor;
 mod discovery;
@@ -19,12 +20,14 @@ mod fragments;
 mod frame;
 mod handshake;
 mod health;
+mod joining;
 pub mod limits;
 mod remote_copy;
 mod remote_reads;
 mod remote_server;
 mod replica_codec;
 
+pub use applicant::{Applicant, ApplicantSettings, CALL_INTERVAL_MAX, JoinReplies, Step};
 pub use cursor::DecodeError;
 pub use discovery::{Answer, DiscoveredMember, Question};
 pub use fragments::{FRAGMENTS_LEVEL, Fragments, encode_fragment};
@@ -33,7 +36,8 @@ pub use handshake::{
     Hello, LocalMember, NotAPeer, PREAMBLE, PROTOCOL_VERSION, Refusal, RefusalReason,
     check_preamble, decode_welcome, encode_stream_request, encode_welcome, is_stream_request,
 };
-pub use health::{GroupHealth, HealthQuestion, HealthReport};
+pub use health::{GroupHealth, HealthQuestion, HealthReport, HealthReports};
+pub use joining::{EmptyNode, JoinAction, JoinReply, JoinRequest, MemberView};
 pub use remote_copy::{Awaited, Holders, RemoteCopy};
 pub use remote_reads::{BATCHES_LEVEL, Found, FoundRange, Read, ReadAnswer, ReadRequest};
 pub use remote_server::answer_read;
@@ -68,4 +72,7 @@ mod kind {
     pub(super) const PROGRESS: u8 = 25;
     pub(super) const FRAGMENT: u8 = 26;
     pub(super) const STREAM: u8 = 27;
+    pub(super) const JOIN_REQUEST: u8 = 28;
+    pub(super) const EMPTY_NODE: u8 = 29;
+    pub(super) const MEMBER_VIEW: u8 = 30;
 }
