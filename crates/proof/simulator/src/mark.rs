@@ -237,6 +237,10 @@ marks! {
     LeaderMoved,
     /// A member lost its disk for good.
     DiskLost,
+    /// A node with an empty disk joined without the operator.
+    JoinedByItself,
+    /// Several nodes with empty disks looked for their place at once.
+    SeveralDisksEmpty,
     /// Authentication was turned on.
     AuthEnabled,
     /// A write was refused for lack of permission.

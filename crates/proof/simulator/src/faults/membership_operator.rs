@@ -58,6 +58,12 @@ impl Tenants {
         Tenants { members, next_id: founders[0].0 + machines as u64, ..Tenants::default() }
     }
 
+    /// An id that no member has had.
+    pub(crate) fn draw_id(&mut self) -> NodeId {
+        self.next_id += 1;
+        NodeId(self.next_id - 1)
+    }
+
     fn slot_of(&self, id: NodeId) -> Option<Slot> {
         self.members.iter().position(|member| *member == Some(id))
     }
@@ -117,8 +123,7 @@ impl Operator {
         let vacancies = tenants.vacancies();
         let grow = list.len() < 4 || self.rng.flip();
         if let Some(slot) = vacancies.first().filter(|_| grow) {
-            let id = NodeId(tenants.next_id);
-            tenants.next_id += 1;
+            let id = tenants.draw_id();
             tenants.planned.insert(id, *slot);
             let learner = self.rng.chance(Chance::percent(70));
             return Some(MembershipCommand::Add { id, peer_addresses: addresses(id), learner });
@@ -230,7 +235,7 @@ impl World {
     }
 
     /// A new member starts on an empty disk.
-    fn move_in(&mut self, slot: Slot, id: NodeId) {
+    pub(crate) fn move_in(&mut self, slot: Slot, id: NodeId) {
         let contacts = self.judges.tenants.members.iter().flatten().copied().collect();
         self.judges.tenants.members[slot] = Some(id);
         self.judges.tenants.moved.insert(slot);
@@ -256,7 +261,7 @@ impl World {
 
     /// Whether every group keeps a quorum of tenants without this one, in every membership that a
     /// member knows.
-    fn can_do_without(&self, slot: Slot) -> bool {
+    pub(crate) fn can_do_without(&self, slot: Slot) -> bool {
         let tenants = &self.judges.tenants;
         let stays = |id: &&NodeId| tenants.slot_of(**id).is_some_and(|other| other != slot);
         let is_quorum = |membership: &Membership| {
@@ -270,7 +275,7 @@ impl World {
             .all(|group| group.membership.voters.is_empty() || is_quorum(&group.membership))
     }
 
-    fn lose_disk(&mut self, slot: Slot) {
+    pub(crate) fn lose_disk(&mut self, slot: Slot) {
         if self.nodes[slot].is_up() {
             self.crash(slot, Crash::PowerLoss);
         }

@@ -82,6 +82,9 @@ impl Mutant {
             Mutant::OldBuildLies => &[Feature::ROLLING_UPGRADE],
             Mutant::CorrectedAtOnce => &[Feature::ROLLING_UPGRADE, Feature::FOUNDING],
             Mutant::Core(Bug::LastCopyLeft) => &[Feature::OPERATOR, Feature::FOUNDING],
+            Mutant::Core(
+                Bug::FoundsBesideAbsent | Bug::StaleFoundingAdopted | Bug::RunningMemberReplaced,
+            ) => &[Feature::SELF_JOINS],
             Mutant::Core(Bug::RestoredIdsRepeated | Bug::RestoredTermsRepeated) => RESTORED_TOPICS,
             Mutant::TableForgotten | Mutant::Core(Bug::LackingDropped) => &[Feature::MEMBERSHIP],
             Mutant::Core(Bug::CopyTooLarge) => &[Feature::TIGHT_DISKS, Feature::TOPICS],

@@ -238,6 +238,12 @@ macro_rules! recorded {
                 Mutant::Core(Bug::CopyTooLarge), 0, "a copy leaves room on its disk";
             fn a_removal_that_leaves_one_copy_is_caught() =
                 Mutant::Core(Bug::LastCopyLeft), 1, "a removal leaves a group two copies";
+            fn a_founding_beside_a_silent_founder_is_caught() =
+                Mutant::Core(Bug::FoundsBesideAbsent), 0, "no second cluster is founded";
+            fn a_founding_that_outlives_its_first_founder_is_caught() =
+                Mutant::Core(Bug::StaleFoundingAdopted), 0, "no second cluster is founded";
+            fn the_replacement_of_a_running_member_is_caught() =
+                Mutant::Core(Bug::RunningMemberReplaced), 0, "a running member is not replaced";
             fn producer_ids_that_a_restored_cluster_gives_again_are_caught() =
                 Mutant::Core(Bug::RestoredIdsRepeated), 0,
                 "a producer can repeat its oldest batch";
