@@ -85,7 +85,11 @@ impl HttpService for Service {
         }
         let failed = |kind, why| HttpError::new_boxed(kind, format!("{route}: {why}").into());
         let response = self.exchange(request).await.map_err(|error| {
-            let why = root_cause(&*error);
+            let mut why = root_cause(&*error);
+            if why.contains("UnknownIssuer") {
+                why += "; this machine does not trust the store's CA: install the package \
+                        ca-certificates, or name the CA's file in SSL_CERT_FILE";
+            }
             let is_refused = why.contains("certificate") || why.contains("proxy authorization");
             failed(if is_refused { PERMANENT } else { TRANSIENT }, why)
         })?;

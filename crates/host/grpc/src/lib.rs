@@ -13,6 +13,7 @@ mod http_connection;
 mod huffman;
 mod lenient_authority;
 pub mod limits;
+mod unavailable;
 
 pub use client_connection::serve;
 pub use compression::answer_in_kind;
@@ -20,3 +21,4 @@ pub use connection_settings::connection_builder;
 pub use header_spelling::HeaderSpelling;
 pub use http_connection::{Answer, Handler, HttpConnection, Socket};
 pub use tonic::body::Body as BoxedBody;
+pub use unavailable::turn_away;

@@ -28,7 +28,7 @@ mod yaml;
 
 pub use archive_settings::{ArchiveConfig, StandbyConfig, archive_keys, long_duration};
 pub use etcd_flags::{Translated, translate};
-pub use face_listeners::{FaceListen, FaceSettings, Protocol};
+pub use face_listeners::{FaceListen, FaceSettings, NamedListen, Protocol};
 pub use file_settings::FileConfig;
 pub use initial_cluster::{ClusterIdentity, ClusterState, InitialMember};
 pub use observation::{LogConfig, LogFormat, LogOutput, ObservationConfig, OtlpConfig};
@@ -37,6 +37,7 @@ pub use spread::SpreadConfig;
 pub use tls_settings::TlsConfig;
 pub use web_settings::{WebConfig, WebPart};
 
+use crate::clients::proxy_protocol::TrustedProxies;
 use crate::runtime::auto_compaction::{Retention, go_duration};
 use crate::storage::log_disk::SyncForm;
 use crate::storage::lsm_engine::EngineLimits;
@@ -50,7 +51,7 @@ use std::time::Duration;
 use toml::de::{DeTable, Deserializer, ValueDeserializer};
 
 /// Most members of a new cluster. Each holds a full copy and votes.
-const INITIAL_MEMBERS_MAX: usize = 9;
+pub(crate) const INITIAL_MEMBERS_MAX: usize = 9;
 /// Highest feature level that this build speaks.
 pub(crate) const FEATURE_LEVEL: u32 = 8;
 /// Most members of a cluster that this one can join, learners included.
@@ -151,8 +152,12 @@ pub struct Settings {
     pub admin: Option<String>,
     /// Where other members reach this one, if it differs from `initial-cluster`.
     pub initial_advertise_peer_urls: Option<String>,
-    /// At a first start: `new` creates the cluster, `existing` joins it.
+    /// At a first start: `new` creates the cluster, `existing` joins it, `auto` finds out.
     pub initial_cluster_state: Option<String>,
+    /// Let nodes with a peer certificate add themselves, and replace their former selves.
+    pub accept_joins: Option<bool>,
+    /// Addresses and networks whose connections may begin with a PROXY protocol header.
+    pub trusted_proxies: Option<String>,
     /// `name=host:port,…`: all members, this one included. Must be the same on each.
     pub initial_cluster: Option<String>,
     /// Distinguishes clusters that have the same members.
@@ -329,6 +334,9 @@ pub struct NodeConfig {
     pub cluster: ClusterIdentity,
     /// Whether a first start creates that cluster or joins it. Later starts ignore both.
     pub cluster_state: ClusterState,
+    /// See [`Settings::accept_joins`].
+    pub accepts_joins: bool,
+    pub trusted_proxies: TrustedProxies,
     /// URLs that are announced to clients; if empty, the address that is served.
     pub client_urls: Vec<String>,
     /// Between heartbeats.
@@ -460,7 +468,7 @@ impl Settings {
             initial_cluster initial_cluster_token initial_cluster_state initial_advertise_peer_urls
             advertise_etcd spread_tables max_snapshot_hours web_skip_client_cert temporal_ui
             spread_partitions spread_databases spread_mib spread_seconds web_serves web_origins
-            split_databases
+            split_databases accept_joins trusted_proxies
             files_window_mib backup_files s3_domains non_voting_copies postgres_version
             archive archive_key archive_keep archive_endpoint archive_credentials
             standby_of standby_cluster standby_endpoint
@@ -530,6 +538,8 @@ impl Settings {
             tls: listeners.tls,
             cluster: ClusterIdentity::derive(&name, members, token)?,
             cluster_state,
+            accepts_joins: self.accept_joins.unwrap_or(false),
+            trusted_proxies: self.trusted_proxies.unwrap_or_default().parse()?,
             name,
             client_urls: listeners.client_urls,
             heartbeat_interval: Duration::from_millis(self.heartbeat_ms.unwrap_or(100)),
@@ -651,7 +661,12 @@ impl NodeConfig {
                  be on loopback, such as 127.0.0.1:2381, not {address}"
             ));
         }
+        let checks_peers = self.tls.members.as_ref().is_some_and(|it| it.trusted_ca_file.is_some());
         let rules = [
+            (
+                checks_peers || !self.accepts_joins,
+                "accept-joins needs mutual TLS between the nodes: set peer-trusted-ca-file",
+            ),
             (!self.heartbeat_interval.is_zero(), "heartbeat-ms must not be 0"),
             (
                 self.election_timeout >= self.heartbeat_interval * 2,

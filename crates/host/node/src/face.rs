@@ -4,12 +4,13 @@
 //! to the core through a [`NodeHandle`]. A face is `crates/services/NAME/face`; the crate
 //! `quorate` chooses which are built in. Not here: anything about a particular protocol.
 
-use crate::{ClientPort, NodeHandle, Question, Reporting};
+use crate::{Acceptor, ClientPort, NodeHandle, Question, Reporting};
 use axum::Router;
 use std::io;
 use std::pin::Pin;
 use store::Caller;
 use tasks::Pending;
+use tokio::net::TcpStream;
 
 /// The future that serves one listener. A runtime may move it between threads.
 pub type Serving = Pin<Box<dyn Future<Output = io::Result<()>> + Send>>;
@@ -26,6 +27,12 @@ pub trait Face: Send + Sync {
     /// # Errors
     /// The listener cannot be used at all. The node stops then.
     fn serve(&self, node: NodeHandle, port: ClientPort) -> Serving;
+
+    /// Tells a client that the node cannot serve yet, with an error after which clients retry. The
+    /// default closes the connection.
+    fn turn_away(&self, _: TcpStream, _: Acceptor, _reason: String) -> Pending<()> {
+        Box::pin(std::future::ready(()))
+    }
 
     /// Work that has to go on whether clients can reach this face or not, such as that of a group's
     /// leader. It is dropped when the node stops.

@@ -140,6 +140,8 @@ pub(crate) struct Shared {
     pub(crate) is_guarded: AtomicBool,
     /// Whether the client ports wait for those (`authentication_gate`).
     pub(crate) is_gated: watch::Sender<bool>,
+    /// What the gate waits for, as clients are told.
+    pub(crate) gate_reason: watch::Sender<String>,
     /// Compaction has removed every version that was superseded at or before this revision.
     pub(crate) compacted: watch::Sender<Revision>,
     /// True once the node is stopping.

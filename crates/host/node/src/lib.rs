@@ -48,7 +48,9 @@ pub use budgets::{Accounting, BudgetReport, UsageMeter};
 pub use clients::access::{Access, NoVerifier, user_name};
 pub use clients::client_port::{ClientConnection, ClientPort, tune};
 pub use clients::connection_limit::ConnectionLimit;
+pub use clients::face_addresses::ListenerName;
 pub use clients::foreign_pages::{Surroundings, foreign_page_objection};
+pub use clients::proxy_protocol::TrustedProxies;
 pub use clients::request_budget::RequestBudget;
 pub use clients::scram::{
     ChannelBinding, Mechanism, ScramError, ScramExchange, ScramProof, ScramVerifier,
@@ -64,7 +66,7 @@ pub use clients::watch_streams::{WatchDelivery, WatchReceiver, WatchSender, Word
 pub use cluster_time::agreed_date;
 pub use config::{
     ArchiveConfig, ClusterIdentity, ClusterState, FaceListen, FaceSettings, FileConfig,
-    InitialMember, Listen, LogConfig, LogFormat, LogOutput, LoginConfig, NodeConfig,
+    InitialMember, Listen, LogConfig, LogFormat, LogOutput, LoginConfig, NamedListen, NodeConfig,
     ObservationConfig, OtlpConfig, Protocol, REQUEST_BYTES_MOST, RequestLimits, Settings,
     SpreadConfig, StandbyConfig, TRANSACTION_OPERATIONS_MOST, TlsConfig, Translated, Transport,
     WebConfig, WebPart, archive_keys, long_duration, translate,

@@ -7,6 +7,8 @@
 //!
 //! Not here: frames and handshake (`peer`), the meaning of messages (`replica`).
 
+mod admission;
+pub(crate) mod application;
 mod connect;
 mod connection;
 mod discovery;
@@ -31,6 +33,7 @@ use crate::runtime::injected_faults::injected;
 use crate::runtime::update_queue::UpdateQueue;
 use bytes::BytesMut;
 use clocks::NodeId;
+use cluster::MembershipCommand;
 use connect::connect;
 use connection::Connection;
 pub(crate) use discovery::{ask, ask_health};
@@ -59,6 +62,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// How often this member connects to one that should have connected first. That wakes the other
 /// member, or tells why it does not connect.
 const KNOCK_INTERVAL: Duration = Duration::from_secs(3);
+const _: () = assert!(KNOCK_INTERVAL.as_secs() < peer::CALL_INTERVAL_MAX.as_secs());
 /// Unsent bytes that the kernel may hold. Urgent messages overtake only what is still in our queue.
 const UNSENT_BYTES: u32 = 32 << 10;
 /// An idle connection is probed after this time, three times in this interval.
@@ -88,6 +92,10 @@ pub(crate) trait MemberDirectory: Send + Sync {
     fn settle(&self) -> BoxFuture<'_, Result<(), String>>;
     /// What this member can contribute while another one gets new copies.
     fn health(&self) -> BoxFuture<'_, Result<HealthReport, String>>;
+    /// The cluster's first members with their addresses, if this member is one of them.
+    fn founders(&self) -> Vec<(NodeId, String)>;
+    /// Adds or removes a member. Fails with the reason.
+    fn change(&self, command: MembershipCommand) -> BoxFuture<'_, Result<(), String>>;
 }
 
 /// What this member tells others about itself.
@@ -97,6 +105,8 @@ pub(crate) struct LocalPeer {
     pub(crate) id: NodeId,
     pub(crate) directory_id: u128,
     pub(crate) feature_level: u32,
+    /// Whether nodes may add themselves, and remove their former selves.
+    pub(crate) accepts_joins: bool,
     /// A connection ends if bytes stay unacknowledged for this long.
     pub(crate) user_timeout: Duration,
 }
@@ -123,6 +133,8 @@ struct Network {
     on_expelled: Box<dyn Fn(Expelled) + Send + Sync>,
     /// Takes the connections of members that read from this one's state.
     on_reader: OnceLock<OnReader>,
+    /// Locked while a node is added or removed at its own request.
+    admissions: Arc<tokio::sync::Mutex<()>>,
 }
 
 /// Takes a connection, and the bytes that were read from it after the handshake.
@@ -181,6 +193,7 @@ impl PeerNetwork {
             changes,
             on_expelled,
             on_reader: OnceLock::new(),
+            admissions: Arc::default(),
         };
         PeerNetwork { shared: Arc::new(shared) }
     }
@@ -260,10 +273,7 @@ impl PeerNetwork {
     ) {
         let network = self.shared;
         let mut tasks = JoinSet::new();
-        let acceptor = match &network.tls {
-            None => Acceptor::Plain,
-            Some(tls) => Acceptor::Tls(Arc::new(TlsHandshaker::new(Arc::clone(tls)))),
-        };
+        let acceptor = acceptor(network.tls.as_ref());
         let handshake_limit = HandshakeLimit::default();
         for listener in listeners {
             let (handshake_limit, acceptor) = (handshake_limit.clone(), acceptor.clone());
@@ -398,6 +408,10 @@ impl Peer {
             tracing::warn!(peer = %network.directory.title(self.id), "{complaint}");
         }
     }
+}
+
+fn acceptor(tls: Option<&Arc<CertificateRotation>>) -> Acceptor {
+    tls.map_or(Acceptor::Plain, |tls| Acceptor::Tls(Arc::new(TlsHandshaker::new(Arc::clone(tls)))))
 }
 
 /// Connects to one member again and again while it is wanted, at its addresses in turn.

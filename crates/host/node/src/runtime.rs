@@ -27,6 +27,7 @@ mod member_directory;
 mod open_ports;
 mod parking;
 mod round_trips;
+mod self_join;
 mod shared_parts;
 pub(crate) mod supervisor;
 #[cfg(test)]
@@ -34,16 +35,15 @@ mod tests;
 pub(crate) mod update_queue;
 mod urgency;
 
-use crate::backup::archiving::ArchiveStore;
+use crate::backup::archiving::{ArchiveStore, check_store_is_elsewhere};
 use crate::backup::disaster_recovery::force_new_cluster;
 use crate::backup::{standby, start_and_stop};
 use crate::budgets::accountant;
-use crate::clients::client_port::ClientPort;
 use crate::clients::connection_limit::ConnectionLimit;
-use crate::clients::face_addresses;
 use crate::clients::tls::Acceptor;
+use crate::clients::{face_addresses, not_ready};
 use crate::cluster_time;
-use crate::config::{Listen, NodeConfig, Transport};
+use crate::config::{ClusterState, NodeConfig};
 use crate::console::report_queue::Reporters;
 use crate::face::Face;
 use crate::handle::{NodeHandle, Shared};
@@ -72,7 +72,7 @@ use core_setup::{OpenState, network};
 use core_threads::{Ending, LogTask};
 use first_start::Standing;
 use keyspace::WatchLimits;
-use listeners::{BoundFace, Listeners, TlsPorts};
+use listeners::{BoundFace, BoundFaces, Listeners, TlsPorts};
 use open_ports::OpenPorts;
 use replica::{AppliedState, CoreConfig, LogEvent, LogMachine};
 use start_and_stop::LastCut;
@@ -138,7 +138,7 @@ pub struct NodeSeat {
     directory: DataDirectory,
     listeners: Listeners,
     ports: TlsPorts,
-    faces: BTreeMap<&'static str, BoundFace>,
+    faces: BoundFaces,
     archive: Option<ArchiveStore>,
 }
 
@@ -156,6 +156,7 @@ impl NodeSeat {
                 .to_owned());
         }
         standby::check_promoted(config)?;
+        check_store_is_elsewhere(config)?;
         let open_archive = |archive| ArchiveStore::open(archive, &config.data_dir);
         let archive = config.archive.as_ref().map(open_archive).transpose()?;
         let mut directory = DataDirectory::open(&config.data_dir)?;
@@ -174,14 +175,15 @@ impl NodeSeat {
         config: &NodeConfig,
         services: &[Service],
         directory: &mut DataDirectory,
-    ) -> Result<(Listeners, TlsPorts, BTreeMap<&'static str, BoundFace>), String> {
+    ) -> Result<(Listeners, TlsPorts, BoundFaces), String> {
         let recorded = directory.identity().and_then(DirectoryIdentity::own_address);
         // Everything that can refuse the start comes before a new cluster is forced.
         if directory.identity().is_none() {
             authentication_gate::check_password(config)?;
         }
-        let listeners = Listeners::bind(config, recorded)?;
-        let faces = listeners::bind_faces(config)?;
+        let mut listeners = Listeners::bind(config, recorded)?;
+        let mut faces = listeners::bind_faces(config)?;
+        faces.insert("etcd", BoundFace::of_etcd(config, std::mem::take(&mut listeners.etcd)));
         let ports = TlsPorts::load(config, &directory.fixtures())?;
         if config.force_new_cluster {
             let own_address = config.own_peer_address();
@@ -212,8 +214,13 @@ impl NodeSeat {
     /// See [`Node::start`].
     pub fn start(mut self, config: &NodeConfig, services: Vec<Service>) -> Result<Node, String> {
         config.validate()?;
-        let members = self.ports.members.as_deref();
-        match first_start::identify(config, members, &mut self.directory) {
+        let identified = match self.is_new() && config.cluster_state == ClusterState::Auto {
+            true => self_join::apply(config, &mut self, &services),
+            false => {
+                first_start::identify(config, self.ports.members.as_deref(), &mut self.directory)
+            }
+        };
+        match identified {
             Ok((identity, standing)) => Node::run(config, (&identity, standing), self, services),
             Err(refusal) => {
                 self.give_up();
@@ -328,10 +335,10 @@ impl Node {
         node.start_log(log_task, listeners.peer)?;
         node.start_reads(network, asked)?;
         node.start_repair(engine, others)?;
-        let addresses = bound.iter().map(|(face, bound)| bound.address(face)).collect();
+        let addresses = bound.values().flat_map(|bound| bound.addresses.clone()).collect();
         node.start_operators(config, listeners.admin, (&faces, addresses), guards, exporter)?;
         node.start_tasks(&faces, &owners, reporters)?;
-        node.start_faces(config, faces, (&listeners.etcd, &bound), (&ports.clients, &limit))?;
+        node.start_faces(config, faces, &bound, (&ports.clients, &limit))?;
         Ok(node)
     }
 
@@ -400,21 +407,14 @@ impl Node {
         &mut self,
         config: &NodeConfig,
         faces: Faces,
-        (etcd, bound): (&[TcpListener], &BTreeMap<&'static str, BoundFace>),
-        accepting: (&Acceptor, &ConnectionLimit),
+        bound: &BoundFaces,
+        (acceptor, limit): (&Acceptor, &ConnectionLimit),
     ) -> Result<(), String> {
-        let (acceptor, limit) = accepting;
-        let served = faces.iter().filter_map(|face| {
-            let places = match face.name() {
-                "etcd" => (&config.etcd[..], etcd),
-                // A face without an address is not served.
-                name => bound.get(name).map(|bound| (&bound.places[..], &bound.listeners[..]))?,
-            };
-            Some((face, places))
-        });
+        // A face without an address is not served.
+        let served = faces.iter().filter_map(|face| Some((face, bound.get(face.name())?)));
         let served: Vec<_> = served.collect();
-        for ((face, places), limit) in served.iter().zip(limit.split(served.len())) {
-            self.start_face(config, face, *places, (acceptor, &limit))?;
+        for ((face, bound), limit) in served.iter().zip(limit.split(served.len())) {
+            self.start_face(config, face, bound, (acceptor, &limit))?;
         }
         Ok(())
     }
@@ -574,29 +574,31 @@ impl Node {
         &mut self,
         config: &NodeConfig,
         face: &Arc<dyn Face>,
-        (places, listeners): (&[Listen], &[TcpListener]),
+        bound: &BoundFace,
         (acceptor, limit): (&Acceptor, &ConnectionLimit),
     ) -> Result<(), String> {
         let unshared = |error: std::io::Error| format!("cannot share a socket: {error}");
-        for listener in listeners {
+        for (_, _, listener) in &bound.listeners {
             self.ending.close_first(listener.try_clone().map_err(unshared)?);
         }
         for _ in 0..config.front_ends {
-            let ports = places.iter().zip(listeners).map(|(listen, listener)| {
-                let acceptor = match listen.transport {
-                    Transport::Plain => Acceptor::Plain,
-                    Transport::Tls => acceptor.clone(),
-                };
-                Ok(ClientPort { listener: listener.try_clone()?, acceptor, limit: limit.clone() })
-            });
-            let ports = ports.collect::<std::io::Result<Vec<_>>>();
-            let ports = ports.map_err(unshared)?;
+            let ports = bound.ports(config, acceptor, limit).map_err(unshared)?;
+            let gated = if self.handle.is_gated() {
+                bound.ports(config, acceptor, limit)
+            } else {
+                Ok(Vec::new())
+            };
+            let gated = gated.map_err(unshared)?;
             let (face, handle) = (Arc::clone(face), self.handle.clone());
             self.outer.push(self.runtime(FRONT_END, async move {
                 handle.meters().front_ends.add_current();
+                let reason = || handle.shared.gate_reason.subscribe();
+                let turn_away = |port| not_ready::turn_away(Arc::clone(&face), port, reason());
+                let mut turning_away: JoinSet<()> = gated.into_iter().map(turn_away).collect();
                 if !handle.has_state(&ports).await || !handle.passes_gate().await {
                     return Ok(());
                 }
+                turning_away.shutdown().await;
                 let serve = |port| face.serve(handle.clone(), port);
                 let served = all(ports.into_iter().map(serve)).await;
                 connections_end().await;

@@ -343,6 +343,7 @@ fn addresses(core: &Reader) -> Result<Vec<ClientAddress>, StoreFailure> {
         let member = listed.member.id;
         let own = core.addresses(member)?.into_iter();
         let own = own.filter(|one| ![RACK, REGION].contains(&one.face.as_str()));
+        let own = own.filter(|one| !node::ListenerName::is_named(one));
         all.extend(own.map(|one| ClientAddress {
             member: member.0,
             protocol: one.face,

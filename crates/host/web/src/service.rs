@@ -46,6 +46,15 @@ impl Face for WebFace {
         FACE
     }
 
+    fn turn_away(
+        &self,
+        stream: tokio::net::TcpStream,
+        acceptor: node::Acceptor,
+        reason: String,
+    ) -> node::Pending<()> {
+        grpc::turn_away(stream, acceptor, reason)
+    }
+
     fn serve(&self, node: NodeHandle, port: ClientPort) -> Serving {
         Box::pin(front_end::serve(node, Arc::clone(&self.port), port))
     }

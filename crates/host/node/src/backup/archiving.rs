@@ -2,6 +2,7 @@
 //!
 //! Not here: what is uploaded and when (`archive`).
 
+use crate::NodeConfig;
 use crate::handle::Shared;
 use crate::leaderless_state::leaderless;
 use crate::service::all_kinds;
@@ -158,5 +159,26 @@ mod tests {
     fn a_reported_problem_has_no_url() {
         let problem = "PUT https://me:secret@store.example/bucket/cut failed: refused";
         assert_eq!(super::without_addresses(problem), "PUT <address> failed: refused");
+    }
+}
+
+/// Rejects an archive in this node's own S3 service: it would be lost together with the cluster.
+pub(crate) fn check_store_is_elsewhere(config: &NodeConfig) -> Result<(), String> {
+    let Some(Location::Bucket { endpoint, .. }) = config.archive.as_ref().map(|it| &it.location)
+    else {
+        return Ok(());
+    };
+    let variable = |name| std::env::var(name).ok();
+    let endpoint = endpoint.clone().or_else(|| variable("AWS_ENDPOINT_URL_S3"));
+    let endpoint = endpoint.or_else(|| variable("AWS_ENDPOINT_URL")).unwrap_or_default();
+    let address = endpoint.split('/').nth(2).unwrap_or_default();
+    let s3 = config.faces.iter().filter(|face| face.face == "s3");
+    let mut own = s3.flat_map(|s3| s3.listen.iter().map(|it| &it.address).chain(&s3.advertised));
+    match own.any(|own| own == address) {
+        true => Err(format!(
+            "the archive's store at {endpoint} is this node itself, so the backups would be lost \
+             with the cluster: set archive-endpoint to another store"
+        )),
+        false => Ok(()),
     }
 }

@@ -10,6 +10,8 @@
 use crate::NodeHandle;
 use crate::audit::Actor;
 use crate::clients::connection_limit::ConnectionLimit;
+use crate::clients::face_addresses::ListenerName;
+use crate::clients::proxy_protocol::TrustedProxies;
 use crate::clients::tls::{AcceptError, Acceptor, SecureStream, canonical};
 use crate::metrics::log_throttle::LogThrottle;
 use socket2::{SockRef, TcpKeepalive};
@@ -36,17 +38,38 @@ pub struct ClientPort {
     pub acceptor: Acceptor,
     /// Shared by all ports of the node.
     pub limit: ConnectionLimit,
+    pub name: ListenerName,
+    pub proxies: TrustedProxies,
 }
 
 /// The connection of one client, after its TLS handshake if the port uses TLS.
 pub struct ClientConnection {
     pub stream: SecureStream,
+    /// The client's address, also behind a trusted proxy.
     pub from: SocketAddr,
+    /// The listener by which it came.
+    pub listener: ListenerName,
     /// The user that the client's certificate names, if the port takes users from certificates.
     pub user: Option<String>,
 }
 
+/// What the connections of a port share until they are served.
+struct Entrance {
+    acceptor: Acceptor,
+    limit: ConnectionLimit,
+    name: ListenerName,
+    proxies: TrustedProxies,
+    throttle: LogThrottle,
+}
+
 impl ClientPort {
+    /// A port without TLS, a name or proxies.
+    #[must_use]
+    pub fn plain(listener: TcpListener, limit: ConnectionLimit) -> ClientPort {
+        let (name, proxies) = Default::default();
+        ClientPort { listener, acceptor: Acceptor::Plain, limit, name, proxies }
+    }
+
     /// Calls a clone of `serve` for each client. Returns after the node has begun to stop and every
     /// connection has ended; `serve` must end soon after [`NodeHandle::stopping`].
     ///
@@ -60,8 +83,10 @@ impl ClientPort {
     where
         S: Future<Output = ()> + Send,
     {
-        let listener = tokio::net::TcpListener::from_std(self.listener)?;
-        let throttle = Arc::new(LogThrottle::default());
+        let ClientPort { listener, acceptor, limit, name, proxies } = self;
+        let listener = tokio::net::TcpListener::from_std(listener)?;
+        let throttle = LogThrottle::default();
+        let entrance = Arc::new(Entrance { acceptor, limit, name, proxies, throttle });
         let mut connections = JoinSet::new();
         let mut stopping = pin!(node.stopping());
         loop {
@@ -85,9 +110,9 @@ impl ClientPort {
                     continue;
                 }
             };
-            let Some(permit) = self.limit.try_acquire() else {
+            let Some(permit) = entrance.limit.try_acquire() else {
                 // Closes the connection at once, so that the client can try another member.
-                if throttle.may_log() {
+                if entrance.throttle.may_log() {
                     tracing::warn!(
                         %from,
                         "refused a client: there are too many connections; to allow more, raise \
@@ -96,13 +121,11 @@ impl ClientPort {
                 }
                 continue;
             };
-            let (node, acceptor) = (node.clone(), self.acceptor.clone());
-            let (throttle, serve) = (Arc::clone(&throttle), serve.clone());
-            let limit = self.limit.clone();
+            let (node, entrance, serve) = (node.clone(), Arc::clone(&entrance), serve.clone());
             connections.spawn(async move {
                 let _permit = permit;
                 let accepted = tokio::select! {
-                    accepted = accept(&acceptor, stream, from, &limit, &throttle) => accepted,
+                    accepted = entrance.accept(stream, from) => accepted,
                     () = node.stopping() => None,
                 };
                 if let Some(connection) = accepted {
@@ -118,35 +141,41 @@ impl ClientPort {
     }
 }
 
-async fn accept(
-    acceptor: &Acceptor,
-    stream: TcpStream,
-    from: SocketAddr,
-    limit: &ConnectionLimit,
-    throttle: &LogThrottle,
-) -> Option<ClientConnection> {
-    tune(&stream);
-    if !speaks(&stream, limit, SILENCE_TIMEOUT).await {
-        return None;
-    }
-    match acceptor.accept(stream).await {
-        Ok(stream) => {
-            let user = acceptor.user(&stream);
-            if let Some(user) = &user {
-                Actor::new("tls", user, Some(from)).logged_in("login by certificate");
-            }
-            Some(ClientConnection { user, stream, from })
+impl Entrance {
+    async fn accept(&self, mut stream: TcpStream, peer: SocketAddr) -> Option<ClientConnection> {
+        tune(&stream);
+        if !speaks(&stream, &self.limit, SILENCE_TIMEOUT).await {
+            return None;
         }
-        Err(AcceptError::Silent) => None,
-        Err(AcceptError::Because(reason)) => {
-            Actor::new("tls", "", Some(from)).login_denied(&reason);
-            // The client's fault, and possibly frequent.
-            if throttle.may_log() {
-                tracing::warn!(%from, "refused a client: {reason}");
-            } else {
-                tracing::debug!(%from, "refused a client: {reason}");
+        let from = self.proxies.client_of(&mut stream, peer).await;
+        let from = from.inspect_err(|reason| self.refuse("proxy", peer, reason)).ok()?;
+        // A proxy sends its header at once, also for a client that stays silent.
+        if from != peer && !speaks(&stream, &self.limit, SILENCE_TIMEOUT).await {
+            return None;
+        }
+        match self.acceptor.accept(stream).await {
+            Ok(stream) => {
+                let user = self.acceptor.user(&stream);
+                if let Some(user) = &user {
+                    Actor::new("tls", user, Some(from)).logged_in("login by certificate");
+                }
+                Some(ClientConnection { user, stream, from, listener: self.name.clone() })
             }
-            None
+            Err(AcceptError::Silent) => None,
+            Err(AcceptError::Because(reason)) => {
+                self.refuse("tls", from, &reason);
+                None
+            }
+        }
+    }
+
+    fn refuse(&self, protocol: &'static str, from: SocketAddr, reason: &str) {
+        Actor::new(protocol, "", Some(from)).login_denied(reason);
+        // The client's fault, and possibly frequent.
+        if self.throttle.may_log() {
+            tracing::warn!(%from, "refused a client: {reason}");
+        } else {
+            tracing::debug!(%from, "refused a client: {reason}");
         }
     }
 }
@@ -224,7 +253,7 @@ mod tests {
             let address = listener.local_addr().expect("bound");
             listener.set_nonblocking(true).expect("a socket");
             let limit = ConnectionLimit::new(connections);
-            let port = ClientPort { listener, acceptor: Acceptor::Plain, limit };
+            let port = ClientPort::plain(listener, limit);
             let (handle, stopping) = (node.handle().clone(), node.handle().clone());
             let thread = std::thread::spawn(move || {
                 let mut runtime = tokio::runtime::Builder::new_current_thread();

@@ -98,7 +98,7 @@ pub(super) fn go_bool(text: &str) -> Option<bool> {
     }
 }
 
-/// Whether the variable is no setting: the log filter, one of the client commands, or one that
+/// Whether the variable is no setting: the log filter, one of the other commands, or one that
 /// Kubernetes sets in every pod for a service called "quorate" or "quorate-…".
 fn is_foreign(key: &str, value: &str) -> bool {
     let words: Vec<&str> = key.split('_').collect();
@@ -110,6 +110,6 @@ fn is_foreign(key: &str, value: &str) -> bool {
             Some(number) => number.parse::<u16>().is_ok(),
         },
     };
-    let own = ["LOG", "ENDPOINTS", "CACERT", "CERT", "KEY", "USER", "PASSWORD"];
-    own.contains(&key) || words.contains(&"SERVICE") || of_port
+    let own = ["LOG", "LAB", "ENDPOINTS", "CACERT", "CERT", "KEY", "USER", "PASSWORD"];
+    own.contains(&key) || words[0] == "DEV" || words.contains(&"SERVICE") || of_port
 }

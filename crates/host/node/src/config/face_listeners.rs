@@ -1,9 +1,15 @@
 //! Addresses of the protocols other than etcd's. A protocol without an address is off.
+//!
+//! An entry `NAME=host:port` is a named listener, for the clients in another network.
 
 use super::listen_url;
 use super::listeners::transport;
 use super::{Listen, Settings};
 use std::collections::BTreeMap;
+
+/// Most named listeners of one protocol. Group 0 stores 64 addresses for each member.
+const NAMED_MAX: usize = 4;
+const NAME_BYTES_MAX: usize = 32;
 
 /// A protocol other than etcd's. Its settings are `NAME` and `advertise-NAME`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,45 +76,127 @@ pub struct FaceListen {
     pub listen: Vec<Listen>,
     /// `host:port` for clients on other machines; `None`: the address that is served.
     pub advertised: Option<String>,
+    pub named: Vec<NamedListen>,
+}
+
+/// A listener whose clients are sent to the other members' listeners of the same name.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NamedListen {
+    pub name: String,
+    pub listen: Listen,
+    /// `host:port` for its clients; `None`: the address that is served.
+    pub advertised: Option<String>,
 }
 
 pub(super) fn read(settings: &Settings, has_certificate: bool) -> Result<Vec<FaceListen>, String> {
+    let host = settings.name.as_deref().unwrap_or("this-host");
     let mut served = Vec::new();
-    for FaceSettings { protocol, listen: places, advertised } in settings.faces.values() {
-        let Protocol { name: face, usual_port } = *protocol;
-        let Some(places) = places else {
-            if advertised.is_some() {
+    for FaceSettings { protocol, listen, advertised } in settings.faces.values() {
+        let face = protocol.name;
+        match listen {
+            Some(listen) => {
+                let reader = FaceReader { protocol: *protocol, has_certificate, host };
+                served.push(reader.read(listen, advertised.as_deref())?);
+            }
+            None if advertised.is_some() => {
                 return Err(format!("advertise-{face} needs {face}: set a listen address"));
             }
-            continue;
-        };
-        let listen = |place: listen_url::Place| {
-            let (transport, _) = transport(face, place.scheme, has_certificate)?;
-            Ok::<_, String>(Listen { transport, address: place.address })
-        };
-        let listen = listen_url::places_like(face, places, usual_port)?.into_iter().map(listen);
-        let listen = listen.collect::<Result<Vec<_>, _>>()?;
-        let advertised = match advertised {
-            Some(address) => Some(
-                listen_url::place_like(&format!("advertise-{face}"), address, usual_port)?.address,
-            ),
-            None => None,
-        };
-        let is_any = |listen: &Listen| {
-            ["0.0.0.0:", "[::]:"].iter().any(|any| listen.address.starts_with(any))
-        };
-        if advertised.is_none() && listen.first().is_some_and(is_any) {
-            // Clients connect to the addresses that members announce, so these cannot be wildcards.
-            let port = listen[0].address.rsplit_once(':').map_or("0", |(_, port)| port);
-            return Err(format!(
-                "{face} listens on every address, and clients of other machines must be told one: \
-                 use, for example, --advertise-{face} {}:{port}",
-                settings.name.as_deref().unwrap_or("this-host")
-            ));
+            None => {}
         }
-        served.push(FaceListen { face, listen, advertised });
     }
     Ok(served)
+}
+
+struct FaceReader<'a> {
+    protocol: Protocol,
+    has_certificate: bool,
+    /// For examples.
+    host: &'a str,
+}
+
+impl FaceReader<'_> {
+    fn read(&self, listen: &str, advertised: Option<&str>) -> Result<FaceListen, String> {
+        let face = self.protocol.name;
+        let (unnamed, places) = split_names(face, listen)?;
+        let setting = format!("advertise-{face}");
+        let told = advertised.map(|list| split_names(&setting, list)).transpose()?;
+        let (told, mut named_told) = told.unwrap_or_default();
+        let unnamed =
+            unnamed.ok_or_else(|| format!("{face} needs an address without a name too"))?;
+        let listen = self.listens(&unnamed)?;
+        let advertised = self.advertised(&listen[0], "", told.as_deref())?;
+        let mut named = Vec::new();
+        for (name, place) in places {
+            let listen = self.listens(place)?.remove(0);
+            let advertised =
+                self.advertised(&listen, &format!("…,{name}="), named_told.remove(name))?;
+            named.push(NamedListen { name: name.to_owned(), listen, advertised });
+        }
+        match named_told.keys().next() {
+            Some(name) => Err(format!("{setting} names {name}, but {face} has no such listener")),
+            None => Ok(FaceListen { face, listen, advertised, named }),
+        }
+    }
+
+    fn listens(&self, list: &str) -> Result<Vec<Listen>, String> {
+        let Protocol { name: face, usual_port } = self.protocol;
+        let listen = |place: listen_url::Place| {
+            let (transport, _) = transport(face, place.scheme, self.has_certificate)?;
+            Ok(Listen { transport, address: place.address })
+        };
+        listen_url::places_like(face, list, usual_port)?.into_iter().map(listen).collect()
+    }
+
+    /// `prefix` stands before the address in an example.
+    fn advertised(
+        &self,
+        listen: &Listen,
+        prefix: &str,
+        given: Option<&str>,
+    ) -> Result<Option<String>, String> {
+        let Protocol { name: face, usual_port } = self.protocol;
+        if let Some(given) = given {
+            let place = listen_url::place_like(&format!("advertise-{face}"), given, usual_port)?;
+            return Ok(Some(place.address));
+        }
+        // Clients connect to the addresses that members announce, so these cannot be wildcards.
+        match ["0.0.0.0:", "[::]:"].iter().find_map(|any| listen.address.strip_prefix(any)) {
+            None => Ok(None),
+            Some(port) => Err(format!(
+                "{face} listens on every address, and clients of other machines must be told one: \
+                 use, for example, --advertise-{face} {prefix}{}:{port}",
+                self.host
+            )),
+        }
+    }
+}
+
+/// Returns the list of the entries without a name, if there are any, and the others by name.
+fn split_names<'a>(
+    setting: &str,
+    list: &'a str,
+) -> Result<(Option<String>, BTreeMap<&'a str, &'a str>), String> {
+    let (mut unnamed, mut named) = (Vec::new(), BTreeMap::new());
+    for entry in list.split(',') {
+        let Some((name, address)) = entry.trim().split_once('=') else {
+            unnamed.push(entry);
+            continue;
+        };
+        let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
+        if !(1..=NAME_BYTES_MAX).contains(&name.len()) || !name.bytes().all(is_plain) {
+            return Err(format!(
+                "{setting} has the name {name:?}: use up to {NAME_BYTES_MAX} letters, digits and \
+                 dashes"
+            ));
+        }
+        if named.insert(name, address).is_some() {
+            return Err(format!("{setting} names {name} twice"));
+        }
+    }
+    if named.len() > NAMED_MAX {
+        return Err(format!("{setting} has {} names; at most {NAMED_MAX}", named.len()));
+    }
+    Ok(((!unnamed.is_empty()).then(|| unnamed.join(",")), named))
 }
 
 #[cfg(test)]
@@ -143,6 +231,26 @@ mod tests {
         let served = read(&settings(Some("0.0.0.0:9092"), Some("n1.example:9092")), false);
         let served = served.expect("served");
         assert_eq!(served[0].advertised.as_deref(), Some("n1.example:9092"));
+    }
+
+    #[test]
+    fn a_named_listener_has_its_own_advertised_address() {
+        let listen = Some("10.0.0.1:9092, outside=0.0.0.0:9094");
+        let served = read(&settings(listen, Some("outside=example.com:1")), false).expect("served");
+        let FaceListen { listen: unnamed, advertised, named, .. } = &served[0];
+        assert_eq!((unnamed.len(), advertised), (1, &None));
+        assert_eq!((&*named[0].name, &*named[0].listen.address), ("outside", "0.0.0.0:9094"));
+        assert_eq!(named[0].advertised.as_deref(), Some("example.com:1"));
+        for (listen, advertised, words) in [
+            (listen, None, "--advertise-kafka …,outside=n1:9094"),
+            (listen, Some("outside=a:1,inside=b:1"), "names inside"),
+            (Some("outside=a:1"), None, "without a name"),
+            (Some("a:1,x=a:2,x=a:3"), None, "twice"),
+            (Some("a:1,x@y=a:2"), None, "has the name"),
+        ] {
+            let refused = read(&settings(listen, advertised), false).expect_err(words);
+            assert!(refused.contains(words), "{refused}");
+        }
     }
 
     #[test]

@@ -22,6 +22,8 @@ pub enum ClusterState {
     New,
     /// The member joins an existing cluster that has added it. It asks the others for its id.
     Existing,
+    /// The member asks the others, and then founds, joins, or replaces its former self.
+    Auto,
 }
 
 impl ClusterState {
@@ -30,14 +32,14 @@ impl ClusterState {
             None | Some("new") if is_listed => Ok(ClusterState::New),
             None | Some("new") => Ok(ClusterState::Unsaid),
             Some("existing") if is_listed => Ok(ClusterState::Existing),
-            Some("existing") => {
-                Err("initial-cluster-state is \"existing\", but initial-cluster is not set: it \
-                     says whom to ask"
-                    .to_owned())
-            }
-            Some(other) => {
-                Err(format!("initial-cluster-state is {other:?}; it should be new or existing"))
-            }
+            Some("auto") if is_listed => Ok(ClusterState::Auto),
+            Some(state @ ("existing" | "auto")) => Err(format!(
+                "initial-cluster-state is {state:?}, but initial-cluster is not set: it says whom \
+                 to ask"
+            )),
+            Some(other) => Err(format!(
+                "initial-cluster-state is {other:?}; it should be new, existing or auto"
+            )),
         }
     }
 }
@@ -122,9 +124,19 @@ pub(super) fn members(
         let member = InitialMember { name: name.to_owned(), address: own.clone() };
         return Ok((vec![member], own));
     };
-    let members = parse(list, state)?;
+    let mut members = parse(list, state)?;
+    // Its list then differs from the founders', so it can only join them.
+    if let (ClusterState::Auto, Some(address)) = (state, &advertised)
+        && members.iter().all(|member| member.name != name && member.address != *address)
+    {
+        members.push(InitialMember { name: name.to_owned(), address: address.clone() });
+    }
     let own = members.iter().find(|member| member.name == name).ok_or_else(|| {
-        format!("initial-cluster does not list this node, {name:?} (set by name)")
+        let or = match state {
+            ClusterState::Auto => format!(": add it, or set {setting} to an address of its own"),
+            _ => String::new(),
+        };
+        format!("initial-cluster does not list this node, {name:?} (set by name){or}")
     })?;
     let own = own.address.clone();
     match advertised {
@@ -153,7 +165,7 @@ fn parse(list: &str, state: ClusterState) -> Result<Vec<InitialMember>, String> 
         members.push(InitialMember { name: name.to_owned(), address });
     }
     let most = match state {
-        ClusterState::Existing => MEMBERS_MAX,
+        ClusterState::Existing | ClusterState::Auto => MEMBERS_MAX,
         ClusterState::Unsaid | ClusterState::New => INITIAL_MEMBERS_MAX,
     };
     if members.len() > most {

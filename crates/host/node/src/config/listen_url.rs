@@ -82,6 +82,15 @@ pub(super) fn places_like(setting: &str, list: &str, usual: u16) -> Result<Vec<P
         None => Ok(places),
     }
 }
+
+/// Checks that a peer address from another node is a plain `host:port`.
+pub(crate) fn check_bare(address: &str) -> Result<(), String> {
+    match place("peer", address)?.address == address {
+        true => Ok(()),
+        false => Err(format!("{address:?} is no host:port")),
+    }
+}
+
 /// The host in `host:port`, without the brackets of IPv6.
 pub(crate) fn host(address: &str) -> &str {
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);

@@ -10,7 +10,7 @@ use peer::{
     Answer, Frame, HealthQuestion, HealthReport, PREAMBLE, Question, Refusal, RefusalReason,
 };
 
-const ANSWER_BYTES_MAX: usize = 1 << 20;
+pub(super) const ANSWER_BYTES_MAX: usize = 1 << 20;
 
 /// Asks the member at `address` which members the cluster has.
 pub(crate) async fn ask(
@@ -32,13 +32,15 @@ pub(crate) async fn ask_health(
     heard(HealthReport::decode(frame))
 }
 
-fn heard<T>(decoded: Result<Result<T, Refusal>, peer::DecodeError>) -> Result<T, String> {
+pub(super) fn heard<T>(
+    decoded: Result<Result<T, Refusal>, peer::DecodeError>,
+) -> Result<T, String> {
     let answer = decoded.map_err(failed).and_then(|answer| answer.map_err(HandshakeError::Refused));
     answer.map_err(|error| error.to_string())
 }
 
 /// Sends one question on a new connection, and returns the answer.
-async fn exchange(
+pub(super) async fn exchange(
     tls: Option<&CertificateRotation>,
     address: &str,
     question: impl FnOnce(&mut BytesMut),

@@ -3,14 +3,14 @@
 //! the cluster knows.
 
 use super::connection::Connection;
-use super::{Network, Peer, discovery};
+use super::{Network, Peer, admission, discovery};
 use crate::clients::tls::{SecureStream, is_valid_for};
 use crate::config::listen_url;
 use bytes::{Bytes, BytesMut};
 use clocks::NodeId;
 use peer::{
-    Frame, HealthQuestion, Hello, LocalMember, PREAMBLE, PROTOCOL_VERSION, Question, Refusal,
-    RefusalReason, check_preamble, decode_frame, decode_welcome, encode_welcome,
+    Frame, HealthQuestion, Hello, JoinRequest, LocalMember, PREAMBLE, PROTOCOL_VERSION, Question,
+    Refusal, RefusalReason, check_preamble, decode_frame, decode_welcome, encode_welcome,
 };
 use std::fmt;
 use std::sync::Arc;
@@ -73,6 +73,10 @@ pub(super) async fn introduce(
         talk.say(words).await?;
         talk.hear_preamble().await?;
         let frame = talk.hear().await?;
+        if JoinRequest::is_asked_by(&frame) {
+            admission::answer(network, frame, &mut talk, BytesMut::new()).await?;
+            return Err(failed("the node at its address has an empty data directory"));
+        }
         let answer = Hello::decode(frame).map_err(failed)?.map_err(refused_by_other)?;
         let mut last_word = BytesMut::new();
         if let Err(refusal) = check_answer(network, to, &answer) {
@@ -127,6 +131,10 @@ pub(super) async fn receive(
             return Err(HandshakeError::Answered);
         }
         let mut words = BytesMut::from(&PREAMBLE[..]);
+        if JoinRequest::is_asked_by(&frame) {
+            admission::answer(network, frame, &mut talk, words).await?;
+            return Err(HandshakeError::Answered);
+        }
         let is_to_read = Hello::is_to_read(&frame);
         let checked = Hello::decode(frame).map_err(failed)?.and_then(|hello| {
             caller = Some(hello.sender);
@@ -269,6 +277,10 @@ pub(super) struct Talk {
 impl Talk {
     pub(super) fn new(stream: SecureStream, bytes_max: usize) -> Talk {
         Talk { stream, received: BytesMut::new(), bytes_max }
+    }
+
+    pub(super) fn stream(&self) -> &SecureStream {
+        &self.stream
     }
 
     pub(super) async fn say(&mut self, words: BytesMut) -> Result<(), HandshakeError> {

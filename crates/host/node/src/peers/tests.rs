@@ -29,6 +29,14 @@ struct Known {
 }
 
 impl MemberDirectory for Known {
+    fn founders(&self) -> Vec<(NodeId, String)> {
+        Vec::new()
+    }
+
+    fn change(&self, _: MembershipCommand) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(std::future::ready(Err("it has no groups".to_owned())))
+    }
+
     fn health(&self) -> BoxFuture<'_, Result<HealthReport, String>> {
         Box::pin(std::future::ready(Err("it has no groups".to_owned())))
     }
@@ -83,6 +91,7 @@ fn listener() -> (std::net::TcpListener, String) {
 
 fn start(id: NodeId, known: Known, listener: std::net::TcpListener) -> Node {
     let local = LocalPeer {
+        accepts_joins: false,
         cluster: CLUSTER,
         id,
         directory_id: u128::from(id.0),

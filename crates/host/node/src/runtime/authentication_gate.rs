@@ -2,8 +2,8 @@
 //! that its cluster must refuse.
 //!
 //! A node without users takes authentication to be off. That is wrong for a node with an initial
-//! root password, and may be wrong for one that has just joined. Their clients wait in the listen
-//! queues meanwhile. A node that has stored that authentication is on never waits.
+//! root password, and may be wrong for one that has just joined. Their clients are turned away
+//! meanwhile (`not_ready`). A node that has stored that authentication is on never waits.
 //!
 //! Invariant: the initial root is made by anonymous commands. These are refused at apply once
 //! authentication is on, so a slow node never undoes a later change.
@@ -16,9 +16,10 @@ use crate::config::NodeConfig;
 use crate::storage::data_directory::{DataDirectory, random_bytes};
 use crate::storage::directory_identity::DirectoryIdentity;
 use bytes::Bytes;
-use clocks::GroupId;
+use clocks::{GroupId, NodeId};
 use keyspace::command::{AuthCommand, Command, TokenSecret};
 use keyspace::{Accounts, ROOT};
+use replica::RequestError;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -88,6 +89,7 @@ impl Gate {
             None => return Ok(Gate::Nothing),
         };
         node.shared.is_gated.send_replace(true);
+        node.shared.gate_reason.send_replace("this node reads the cluster's users".to_owned());
         Ok(gate)
     }
 
@@ -102,10 +104,12 @@ impl Gate {
                 node.shared.is_gated.send_replace(false);
                 return;
             };
+            let why = format!("no client is served yet: {why}{}", absent_founders(node));
             if Instant::now() >= complaint_due {
                 complaint_due = Instant::now() + COMPLAINT_INTERVAL;
-                tracing::warn!("no client is served yet: {why}");
+                tracing::warn!("{why}");
             }
+            node.shared.gate_reason.send_replace(why);
             sleep(RETRY_INTERVAL).await;
         }
     }
@@ -125,15 +129,29 @@ impl Gate {
             let command = next.map_err(|error| error.to_string())??;
             let is_last = matches!(command, AuthCommand::Enable { .. });
             let command = Command::Auth(command);
-            node.write_as(None, GroupId::KEYSPACE, command, STEP_TIMEOUT).await.map_err(
-                |error| {
-                    format!("authentication can be turned on once all nodes have started: {error}")
-                },
-            )?;
+            let written = node.write_as(None, GroupId::KEYSPACE, command, STEP_TIMEOUT).await;
+            written.map_err(|error| match error {
+                // The feature level rises once all founders have registered theirs.
+                RequestError::NotCapable => {
+                    "authentication is turned on once all nodes have started".to_owned()
+                }
+                error => format!("authentication cannot be turned on: {error}"),
+            })?;
             if is_last {
                 tracing::info!("initial-root-password-file has turned authentication on");
             }
         }
+    }
+}
+
+/// The end of a sentence, which names the founders that this node is not connected to.
+fn absent_founders(node: &NodeHandle) -> String {
+    let is_absent = |id: NodeId| id != node.member_id() && node.connected_for(id).is_none();
+    let absent = node.identity().founders.iter().filter(|(id, _)| is_absent(*id));
+    let absent: Vec<&str> = absent.map(|(_, address)| address.as_str()).collect();
+    match absent.is_empty() {
+        true => String::new(),
+        false => format!("; there is no connection to the node at {}", absent.join(", ")),
     }
 }
 

@@ -186,6 +186,7 @@ pub(super) fn network(
         id: own,
         directory_id: identity.directory,
         feature_level: config.feature_level,
+        accepts_joins: config.accepts_joins,
         user_timeout: config.election_timeout * USER_TIMEOUT_ELECTIONS,
     };
     let contacts: Vec<_> = known.iter().map(|member| member.id).collect();
@@ -208,8 +209,8 @@ fn expulsion(own: NodeId, why: Expelled) -> String {
     match why {
         Expelled::OtherDirectory { by } => format!(
             "node {by} knows this node, {own}, by another data directory: this one was emptied \
-             or replaced, and what it had promised is lost; delete the directory and replace the \
-             node (quorate join --replace {own})"
+             or replaced, and what it had promised is lost; delete the directory, and start \
+             with --initial-cluster-state auto, or with quorate join --replace {own}"
         ),
         Expelled::Removed { by } => format!(
             "this node, {own}, was removed from the cluster, says node {by}: it stops \

@@ -2,10 +2,10 @@
 //!
 //! The ids of a new cluster and its members are derived from the initial cluster. A member that
 //! joins asks the others for its id, which was drawn when it was added. Later starts read the
-//! record and ignore the initial cluster, as etcd does.
+//! record and ignore the initial cluster, as etcd does. Not here: the state `auto` (`self_join`).
 
 use crate::clients::tls::CertificateRotation;
-use crate::config::{ClusterState, NodeConfig};
+use crate::config::{ClusterState, InitialMember, NodeConfig};
 use crate::peers::ask;
 use crate::storage::data_directory::DataDirectory;
 use crate::storage::directory_identity::{DirectoryIdentity, KnownMember};
@@ -56,6 +56,7 @@ pub(super) fn identify(
             Ok((identity, Standing::Voter))
         }
         ClusterState::Existing => join(config, tls, directory),
+        ClusterState::Auto => unreachable!("`self_join` gives such a node its identity"),
     }
 }
 
@@ -74,6 +75,18 @@ fn recall(
             "the data directory {path} belongs to node {}, not to {}: nodes cannot share or \
              swap directories",
             recorded.node, settings.node
+        ));
+    }
+    // With `auto`, the ids are random, so only the address tells whose directory this is.
+    let is_owner = |it: &&InitialMember| Some(&*it.address) == recorded.own_address();
+    if let Some(owner) = settings.members.iter().find(is_owner)
+        && config.cluster_state == ClusterState::Auto
+        && owner.name != config.name
+    {
+        return Err(format!(
+            "the data directory {path} belongs to {}, not to {}: nodes cannot share or swap \
+             directories",
+            owner.name, config.name
         ));
     }
     if recorded.known.is_empty() {
@@ -135,17 +148,27 @@ fn join(
     if member.has_started {
         return Err(already_started(member));
     }
+    record_joined(directory, answer.cluster_id, member, &answer.members)
+}
+
+/// Records the identity of a member that was added to a cluster with these members.
+pub(super) fn record_joined(
+    directory: &mut DataDirectory,
+    cluster: u64,
+    member: &DiscoveredMember,
+    members: &[DiscoveredMember],
+) -> Result<(DirectoryIdentity, Standing), String> {
     let contact = |member: &DiscoveredMember| {
         let address = member.addresses.first()?.clone();
         Some(KnownMember { id: member.id, address, is_founder: false })
     };
-    let known = answer.members.iter().filter_map(contact).collect();
+    let known = members.iter().filter_map(contact).collect();
     let (standing, role) = match member.is_learner {
         true => (Standing::Learner, "a learner"),
         false => (Standing::Voter, "a voter"),
     };
-    tracing::info!("joining cluster {:x} as {role}, node {}", answer.cluster_id, member.id);
-    Ok((directory.record(answer.cluster_id, member.id, known)?, standing))
+    tracing::info!("joining cluster {cluster:x} as {role}, node {}", member.id);
+    Ok((directory.record(cluster, member.id, known)?, standing))
 }
 
 /// Asks the listed members in turn until one of them knows this member.
@@ -186,7 +209,7 @@ async fn discover(
 fn already_started(member: &DiscoveredMember) -> String {
     format!(
         "node {} ({:?}) has started before, with another data directory: what it promised is \
-         lost with that; replace it (quorate join --replace {})",
+         lost with that; replace it (--initial-cluster-state auto, or quorate join --replace {})",
         member.id, member.name, member.id
     )
 }

@@ -6,7 +6,8 @@ use crate::clients::tls::{
     Acceptor, CertificateRotation, TlsHandshaker, TlsPort, make_self_signed,
 };
 use crate::config::listeners::ANY_PORT;
-use crate::config::{FaceListen, Listen, NodeConfig};
+use crate::config::{FaceListen, Listen, NodeConfig, Transport};
+use crate::{ClientPort, ConnectionLimit, ListenerName};
 use cluster::FaceAddress;
 use socket2::{Domain, Socket, Type};
 use std::collections::BTreeMap;
@@ -96,27 +97,71 @@ pub(crate) fn bind_standby(config: &NodeConfig, fixtures: &Path) -> Result<Stand
 }
 
 /// The listeners of one client protocol.
+#[derive(Default)]
 pub(super) struct BoundFace {
-    pub(super) places: Vec<Listen>,
-    pub(super) listeners: Vec<TcpListener>,
-    /// Where clients on other machines reach it.
-    pub(super) address: String,
+    pub(super) listeners: Vec<(Listen, ListenerName, TcpListener)>,
+    /// Where clients on other machines reach it, for each name. Empty for etcd.
+    pub(super) addresses: Vec<FaceAddress>,
 }
 
+/// By the names of their protocols.
+pub(super) type BoundFaces = BTreeMap<&'static str, BoundFace>;
+
 impl BoundFace {
-    pub(super) fn address(&self, face: &str) -> FaceAddress {
-        FaceAddress { face: face.to_owned(), address: self.address.clone() }
+    /// etcd's listeners have no names.
+    pub(super) fn of_etcd(config: &NodeConfig, listeners: Vec<TcpListener>) -> BoundFace {
+        let mut bound = BoundFace::default();
+        bound.add(&config.etcd, &ListenerName::default(), listeners);
+        bound
+    }
+
+    fn bind(FaceListen { face, listen, advertised, named }: &FaceListen) -> Result<Self, String> {
+        let named = named.iter().map(|it| {
+            (ListenerName::new(&it.name), std::slice::from_ref(&it.listen), &it.advertised)
+        });
+        let mut bound = BoundFace::default();
+        for (name, places, advertised) in
+            std::iter::once((ListenerName::default(), &listen[..], advertised)).chain(named)
+        {
+            let (listeners, first) = bind_all(face, places, &[])?;
+            let address = advertised.clone().unwrap_or_else(|| first.to_string());
+            bound.addresses.push(name.registered(face, address));
+            bound.add(places, &name, listeners);
+        }
+        Ok(bound)
+    }
+
+    fn add(&mut self, places: &[Listen], name: &ListenerName, listeners: Vec<TcpListener>) {
+        let bound = places.iter().zip(listeners);
+        self.listeners.extend(bound.map(|(place, it)| (place.clone(), name.clone(), it)));
+    }
+
+    /// The listeners once more, for one runtime.
+    pub(super) fn ports(
+        &self,
+        config: &NodeConfig,
+        tls: &Acceptor,
+        limit: &ConnectionLimit,
+    ) -> io::Result<Vec<ClientPort>> {
+        let port = |(listen, name, listener): &(Listen, ListenerName, TcpListener)| {
+            Ok(ClientPort {
+                listener: listener.try_clone()?,
+                acceptor: match listen.transport {
+                    Transport::Plain => Acceptor::Plain,
+                    Transport::Tls => tls.clone(),
+                },
+                limit: limit.clone(),
+                name: name.clone(),
+                proxies: config.trusted_proxies.clone(),
+            })
+        };
+        self.listeners.iter().map(port).collect()
     }
 }
 
 /// Binds the ports of all protocols except etcd's.
-pub(super) fn bind_faces(config: &NodeConfig) -> Result<BTreeMap<&'static str, BoundFace>, String> {
-    let bind = |face: &FaceListen| {
-        let (listeners, first) = bind_all(face.face, &face.listen, &[])?;
-        let address = face.advertised.clone().unwrap_or_else(|| first.to_string());
-        Ok((face.face, BoundFace { places: face.listen.clone(), listeners, address }))
-    };
-    config.faces.iter().map(bind).collect()
+pub(super) fn bind_faces(config: &NodeConfig) -> Result<BoundFaces, String> {
+    config.faces.iter().map(|face| Ok((face.face, BoundFace::bind(face)?))).collect()
 }
 
 /// Binds the admin port. Several members on one machine may all use the default port; if it is

@@ -1,16 +1,18 @@
 //! Facts about other members. The consistent core is the first source. Until it lists a member, the
 //! data directory is, which records the members known at the first start.
 
-use crate::NodeHandle;
 use crate::peers::{BoxFuture, MemberDirectory};
 use crate::storage::directory_identity::KnownMember;
+use crate::{NodeHandle, Release};
 use clocks::{GroupId, NodeId};
-use cluster::ListedMember;
+use cluster::{Command, ListedMember, MembershipCommand};
 use peer::{DiscoveredMember, HealthReport};
 use std::time::Duration;
 
 /// Time limit for the leader's confirmation; shorter than that of a handshake.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Time limit for all groups to adopt a change of the members.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
 
 pub(super) struct ConsistentCoreDirectory {
     pub(super) handle: NodeHandle,
@@ -58,6 +60,30 @@ impl MemberDirectory for ConsistentCoreDirectory {
 
     fn health(&self) -> BoxFuture<'_, Result<HealthReport, String>> {
         Box::pin(crate::storage::repair::health_of(&self.handle))
+    }
+
+    fn founders(&self) -> Vec<(NodeId, String)> {
+        self.handle.identity().founders.clone()
+    }
+
+    fn change(&self, change: MembershipCommand) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async move {
+            let node = &self.handle;
+            let write = async |change| {
+                let command = Command::Membership(change);
+                let written = node.write(GroupId::CONSISTENT_CORE, command, CHANGE_TIMEOUT).await;
+                written.map(drop).map_err(|error| error.to_string())
+            };
+            let MembershipCommand::Remove { id } = change else { return write(change).await };
+            let removed = match node.release_member(id).await {
+                Release::Unfinished => Err("it still has writes that no other node has".to_owned()),
+                _ => write(change).await,
+            };
+            if removed.is_err() {
+                node.keep_member(id).await;
+            }
+            removed
+        })
     }
 
     fn settle(&self) -> BoxFuture<'_, Result<(), String>> {

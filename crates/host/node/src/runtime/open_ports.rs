@@ -1,10 +1,9 @@
 //! Warns of the ports that other machines can use without a password or a certificate.
 
-use super::listeners::{BoundFace, Listeners};
+use super::listeners::{BoundFaces, Listeners};
 use crate::NodeHandle;
 use crate::clients::access::Access;
-use crate::config::{Listen, NodeConfig, Transport};
-use std::collections::BTreeMap;
+use crate::config::{NodeConfig, Transport};
 use std::net::TcpListener;
 
 /// Each port is described by its setting and address.
@@ -17,23 +16,18 @@ pub(super) struct OpenPorts {
 }
 
 impl OpenPorts {
-    pub(super) fn of(
-        config: &NodeConfig,
-        listeners: &Listeners,
-        faces: &BTreeMap<&'static str, BoundFace>,
-    ) -> OpenPorts {
+    pub(super) fn of(config: &NodeConfig, listeners: &Listeners, faces: &BoundFaces) -> OpenPorts {
         let needs_certificate =
             config.tls.clients.as_ref().is_some_and(|port| port.trusted_ca_file.is_some());
         let mut clients = Vec::new();
-        let others = faces.iter().map(|(name, face)| (*name, &face.places, &face.listeners));
-        for (name, places, bound) in
-            [("etcd", &config.etcd, &listeners.etcd)].into_iter().chain(others)
-        {
-            let is_open = |(place, _): &(&Listen, _)| {
-                !needs_certificate || place.transport == Transport::Plain
-            };
-            let open = places.iter().zip(bound).filter(is_open);
-            clients.extend(open.filter_map(|(_, listener)| described(name, listener)));
+        let mut faces: Vec<_> = faces.iter().collect();
+        faces.sort_by_key(|(name, _)| **name != "etcd");
+        for (name, face) in faces {
+            for (place, _, listener) in &face.listeners {
+                if !needs_certificate || place.transport == Transport::Plain {
+                    clients.extend(described(name, listener));
+                }
+            }
         }
         let checks_peers =
             config.tls.members.as_ref().is_some_and(|port| port.trusted_ca_file.is_some());

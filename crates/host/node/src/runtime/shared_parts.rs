@@ -93,6 +93,7 @@ pub(super) fn shared(
         accounts: watch::Sender::default(),
         is_guarded: AtomicBool::new(false),
         is_gated: watch::Sender::new(false),
+        gate_reason: watch::Sender::default(),
         stopping: watch::Sender::new(false),
         disconnecting: watch::Sender::new(false),
         member_list: watch::Sender::default(),

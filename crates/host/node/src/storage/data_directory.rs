@@ -3,6 +3,7 @@
 //! ```text
 //! lock       held by the process that runs on it
 //! identity   cluster, member and directory id (`directory_identity`)
+//! applicant  the id with which a node without an identity applies to found or join a cluster
 //! log-made   empty; the log exists (written before the member promises anything)
 //! unfinished names an interrupted operation; while it exists no node starts (`unfinished`)
 //! forced     empty; --force-new-cluster took effect and has been set at every start since
@@ -23,8 +24,8 @@
 //! The caller that starts the node may also keep a file `addresses` there, which this crate never
 //! reads.
 //!
-//! Invariant: before the identity, only the lock and the fixtures are written. A first start that
-//! is refused therefore leaves a directory without an owner.
+//! Invariant: before the identity, only the lock, the fixtures and the applicant's id are written.
+//! A first start that is refused therefore leaves a directory without an owner.
 //!
 //! The identity holds a random directory id, by which other members notice that a directory was
 //! emptied. The mark `log-made` distinguishes a log that was lost (with its votes and entries) from
@@ -48,6 +49,8 @@ use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Component, Path, PathBuf};
 
 const LOG_MADE: &str = "log-made";
+const APPLICANT: &str = "applicant";
+const APPLICANT_NEW: &str = "applicant.new";
 /// Directory of self-signed certificates.
 const FIXTURES: &str = "fixtures";
 const FROZEN: &str = "frozen";
@@ -133,7 +136,20 @@ impl DataDirectory {
         let identity = DirectoryIdentity { cluster, node, directory, known };
         replace_durably(&self.path, "identity", &identity.render())?;
         self.identity = Some(identity.clone());
+        // If it stayed, an operator who deletes the other files would bring this id back.
+        drop(std::fs::remove_file(self.path.join(APPLICANT)));
         Ok(identity)
+    }
+
+    /// The id that this directory's member is to have. It is drawn once, and then stored.
+    pub(crate) fn applicant_id(&self) -> Result<NodeId, String> {
+        let stored = std::fs::read_to_string(self.path.join(APPLICANT)).unwrap_or_default();
+        if let Ok(id @ 1..) = u64::from_str_radix(stored.trim(), 16) {
+            return Ok(NodeId(id));
+        }
+        let drawn = random_bytes().map_err(|error| format!("cannot read /dev/urandom: {error}"))?;
+        let id = u64::from_be_bytes(drawn).max(1);
+        replace_durably(&self.path, APPLICANT, &format!("{id:016x}\n")).map(|()| NodeId(id))
     }
 
     /// Undoes `open` after a start was refused: if only the lock was written, the directory is left

@@ -33,6 +33,15 @@ impl Face for EtcdFace {
         "etcd"
     }
 
+    fn turn_away(
+        &self,
+        stream: tokio::net::TcpStream,
+        acceptor: node::Acceptor,
+        reason: String,
+    ) -> Pending<()> {
+        grpc::turn_away(stream, acceptor, reason)
+    }
+
     fn serve(&self, node: NodeHandle, port: ClientPort) -> Serving {
         let face = self.clone();
         Box::pin(async move { face.serve_port(node, port).await })

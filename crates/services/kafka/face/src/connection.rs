@@ -15,7 +15,7 @@ use crate::limits::{
 use crate::records::produce_burst::ProduceBurst;
 use crate::slow_answer::{SlowAnswer, StoredBatch, write_quickly};
 use bytes::{Bytes, BytesMut};
-use node::{NodeHandle, SecureStream};
+use node::{ListenerName, NodeHandle, SecureStream};
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io;
@@ -71,10 +71,10 @@ impl Connection {
     pub(crate) fn new(
         node: NodeHandle,
         shared: Arc<Shared>,
-        from: SocketAddr,
+        (from, listener): (SocketAddr, ListenerName),
         certified: Option<String>,
     ) -> Connection {
-        let dispatch = Arc::new(Dispatch::new(node.clone(), Arc::clone(&shared), from));
+        let dispatch = Arc::new(Dispatch::new(node.clone(), Arc::clone(&shared), from, listener));
         let caller = Caller::new(&node, from, certified);
         let (received, paused_until) = (BytesMut::new(), Instant::now());
         Connection { node, shared, dispatch, caller, received, ahead: None, paused_until }

@@ -1,8 +1,8 @@
 //! What group 0 says about topics and brokers, kept in memory until it changes.
 
 use clocks::{GroupId, LogIndex, NodeId};
-use cluster::{PartitionPlace, RACK, Topic};
-use node::NodeHandle;
+use cluster::{FaceAddress, PartitionPlace, RACK, Topic};
+use node::{ListenerName, NodeHandle};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use store::StoreFailure;
@@ -15,9 +15,18 @@ pub(crate) const FACE: &str = "kafka";
 pub(crate) struct BrokerAddress {
     pub(crate) id: i32,
     pub(crate) node: NodeId,
-    pub(crate) host: String,
-    pub(crate) port: i32,
+    /// Those of all its protocols and listeners.
+    addresses: Vec<FaceAddress>,
     pub(crate) rack: Option<String>,
+}
+
+impl BrokerAddress {
+    /// The host and port for the clients of a listener.
+    pub(crate) fn endpoint(&self, listener: &ListenerName) -> (String, i32) {
+        let address = listener.address(FACE, &self.addresses).and_then(|it| it.rsplit_once(':'));
+        let (host, port) = address.unwrap_or_default();
+        (host.trim_matches(['[', ']']).to_owned(), port.parse().unwrap_or(0))
+    }
 }
 
 /// The state of group 0 as of one entry.
@@ -44,14 +53,10 @@ impl Directory {
         let mut brokers = Vec::new();
         for (&node, &id) in &ids {
             let addresses = core.addresses(node)?;
-            let own = addresses.iter().find(|address| address.face == FACE);
-            let parts = own.and_then(|own| own.address.rsplit_once(':'));
-            if let Some((host, port)) = parts {
-                let host = host.trim_matches(['[', ']']).to_owned();
+            if addresses.iter().any(|address| address.face == FACE) {
                 let rack = addresses.iter().find(|address| address.face == RACK);
                 let rack = rack.map(|rack| rack.address.clone());
-                let port = port.parse().unwrap_or(0);
-                brokers.push(BrokerAddress { id, node, host, port, rack });
+                brokers.push(BrokerAddress { id, node, addresses, rack });
             }
         }
         let topics = core.topics()?;

@@ -19,7 +19,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use clocks::GroupId;
 use cluster::Topic;
 use keyspace::command::PermissionKind;
-use node::{Access, CallSummary, NodeHandle};
+use node::{Access, CallSummary, ListenerName, NodeHandle};
 use std::io;
 use std::net::SocketAddr;
 use std::pin::pin;
@@ -149,13 +149,20 @@ pub(crate) struct Dispatch {
     pub(crate) node: NodeHandle,
     pub(crate) shared: Arc<Shared>,
     pub(crate) from: SocketAddr,
+    /// The listener by which the client came. It is told the brokers' listeners of that name.
+    pub(crate) listener: ListenerName,
     /// The last topic that the client lacked a permission on, for the audit log.
     pub(crate) denied_topic: Mutex<String>,
 }
 
 impl Dispatch {
-    pub(crate) fn new(node: NodeHandle, shared: Arc<Shared>, from: SocketAddr) -> Dispatch {
-        Dispatch { node, shared, from, denied_topic: Mutex::default() }
+    pub(crate) fn new(
+        node: NodeHandle,
+        shared: Arc<Shared>,
+        from: SocketAddr,
+        listener: ListenerName,
+    ) -> Dispatch {
+        Dispatch { node, shared, from, listener, denied_topic: Mutex::default() }
     }
 
     pub(crate) fn directory(&self) -> Arc<Directory> {

@@ -127,8 +127,8 @@ impl KafkaFace {
 }
 
 async fn serve(node: NodeHandle, shared: Arc<Shared>, client: ClientConnection) {
-    let ClientConnection { stream, from, user } = client;
-    if let Err(error) = Connection::new(node, shared, from, user).serve(stream).await {
+    let ClientConnection { stream, from, listener, user } = client;
+    if let Err(error) = Connection::new(node, shared, (from, listener), user).serve(stream).await {
         tracing::debug!(%from, "a client's connection ended: {error}");
     }
 }

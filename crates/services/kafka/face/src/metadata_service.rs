@@ -81,7 +81,7 @@ impl Dispatch {
             }
         }
         MetadataResponse {
-            brokers: listed(&directory, &live).map(address).collect(),
+            brokers: listed(&directory, &live).map(|it| self.address(it)).collect(),
             cluster_id: Some(self.cluster_id()),
             controller_id: self.controller(&directory, &live),
             topics,
@@ -99,12 +99,15 @@ impl Dispatch {
     ) -> DescribeClusterResponse {
         let directory = self.directory();
         let live = self.live_brokers(&directory);
-        let broker = |broker: &BrokerAddress| ClusterBroker {
-            broker_id: broker.id,
-            host: broker.host.clone(),
-            port: broker.port,
-            rack: broker.rack.clone(),
-            is_fenced: !live.contains(&broker.id),
+        let broker = |broker: &BrokerAddress| {
+            let Broker { node_id, host, port, rack } = self.address(broker);
+            ClusterBroker {
+                broker_id: node_id,
+                host,
+                port,
+                rack,
+                is_fenced: !live.contains(&node_id),
+            }
         };
         let is_asked =
             |broker: &&BrokerAddress| request.include_fenced_brokers || live.contains(&broker.id);
@@ -154,6 +157,11 @@ impl Dispatch {
         // Without a majority, none is ever registered.
         let _ = tokio::time::timeout(TIMEOUT, registered).await;
         self.directory()
+    }
+
+    fn address(&self, broker: &BrokerAddress) -> Broker {
+        let (host, port) = broker.endpoint(&self.listener);
+        Broker { node_id: broker.id, host, port, rack: broker.rack.clone() }
     }
 
     /// The broker that leads a partition, and its epoch.
@@ -243,14 +251,5 @@ fn missing(name: &str, id: u128, is_hidden: bool) -> MetadataTopic {
         topic_id: id,
         topic_authorized_operations: NO_OPERATIONS,
         ..MetadataTopic::default()
-    }
-}
-
-fn address(broker: &BrokerAddress) -> Broker {
-    Broker {
-        node_id: broker.id,
-        host: broker.host.clone(),
-        port: broker.port,
-        rack: broker.rack.clone(),
     }
 }

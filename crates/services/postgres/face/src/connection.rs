@@ -66,6 +66,8 @@ pub(crate) struct Connection {
     host: SharedHost,
     shared: Arc<Shared>,
     stream: SecureStream,
+    /// The client's address, unless another node relays the session.
+    from: Option<SocketAddr>,
     /// The channel binding of its TLS handshake, until the login.
     end_point: Option<Arc<[u8]>>,
     reader: MessageReader,
@@ -112,6 +114,7 @@ impl Connection {
         node: NodeHandle,
         shared: Arc<Shared>,
         stream: SecureStream,
+        from: Option<SocketAddr>,
     ) -> Result<Connection, Ended> {
         let (secret, number) = (node::random_bytes()?, node::random_bytes()?);
         let number = u64::from_be_bytes(number);
@@ -123,6 +126,7 @@ impl Connection {
             host,
             shared,
             stream,
+            from,
             end_point: None,
             reader,
             out: BytesMut::new(),
@@ -186,9 +190,9 @@ impl Connection {
         }
     }
 
-    /// The address of the client, unless its connection has broken.
+    /// The address of the client, also if another node relays its session.
     fn client(&self) -> Option<SocketAddr> {
-        self.guest.as_ref().map_or_else(|| self.stream.peer(), |guest| guest.client)
+        self.guest.as_ref().map_or(self.from, |guest| guest.client)
     }
 
     /// Tells the client that the connection ends, and why.

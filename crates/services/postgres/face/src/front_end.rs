@@ -32,6 +32,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use store::Caller;
 use table_tasks::{HoldLimits, SpreadLimits, Tables, leader_tasks};
 use tasks::SharedHost;
+use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
 const FACE: &str = "postgres";
@@ -180,6 +181,10 @@ impl Face for PostgresFace {
         Box::pin(async move { serve_port(node, shared, port).await })
     }
 
+    fn turn_away(&self, stream: TcpStream, acceptor: Acceptor, reason: String) -> Pending<()> {
+        Box::pin(startup::turn_away(stream, acceptor, reason))
+    }
+
     fn tasks(&self, node: NodeHandle) -> Vec<Pending<()>> {
         let (tables, spread) = (Arc::clone(&self.shared.tables), self.shared.spread);
         let interrupts = InterruptsAll(Arc::clone(&self.shared.sessions), node.clone());
@@ -241,7 +246,7 @@ async fn serve_port(node: NodeHandle, shared: Arc<Shared>, port: ClientPort) -> 
     let handle = node.clone();
     let served = port.serve(&node, async move |client: ClientConnection| {
         let from = client.from;
-        if let Err(Ended(why)) = serve(handle, shared, client.stream, acceptor).await {
+        if let Err(Ended(why)) = serve(handle, shared, client, acceptor).await {
             tracing::debug!(%from, "a client's connection ended: {why}");
         }
     });
@@ -266,7 +271,9 @@ async fn serve_guests(node: NodeHandle, shared: Arc<Shared>, limit: ConnectionLi
         let (node, shared, limit) = (node.clone(), Arc::clone(&shared), limit.clone());
         guests.spawn(async move {
             let serve = async || {
-                Connection::new(node, shared, stream)?.serve_guest(member, received, limit).await
+                Connection::new(node, shared, stream, None)?
+                    .serve_guest(member, received, limit)
+                    .await
             };
             if let Err(Ended(why)) = serve().await {
                 tracing::debug!(%member, "a session of another node ended: {why}");
@@ -281,7 +288,7 @@ async fn serve_guests(node: NodeHandle, shared: Arc<Shared>, limit: ConnectionLi
 async fn serve(
     node: NodeHandle,
     shared: Arc<Shared>,
-    stream: SecureStream,
+    ClientConnection { stream, from, .. }: ClientConnection,
     acceptor: Acceptor,
 ) -> Result<(), Ended> {
     let SecureStream::Plain(stream) = stream else {
@@ -303,13 +310,14 @@ async fn serve(
         }
         Ok(Arrival::Session { stream, end_point, startup }) => {
             let certified = acceptor.user(&stream);
-            let mut connection = Connection::new(node, shared, stream)?.with_end_point(end_point);
+            let mut connection =
+                Connection::new(node, shared, stream, Some(from))?.with_end_point(end_point);
             connection.serve(startup, certified).await
         }
         Err(Dismissal::Silent) => Ok(()),
         Err(Dismissal::Because(why)) => Err(Ended(why)),
         Err(Dismissal::Told { stream, why }) => {
-            let mut connection = Connection::new(node, shared, stream)?;
+            let mut connection = Connection::new(node, shared, stream, Some(from))?;
             Err(connection.dismiss(state::PROTOCOL_VIOLATION, why).await)
         }
     }

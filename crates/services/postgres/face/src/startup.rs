@@ -2,10 +2,12 @@
 //! statement are told apart from sessions.
 
 use crate::limits::STARTUP_BYTES_MAX;
+use crate::wire::backend::{self, Severity};
 use crate::wire::frontend::Malformed;
 use crate::wire::startup_packet::{Startup, StartupPacket};
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use node::{Acceptor, SecureStream};
+use sql::{Error, state};
 use std::io;
 use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
@@ -81,6 +83,20 @@ pub(crate) async fn receive(
             }
         }
     }
+}
+
+/// Answers as a PostgreSQL server that is starting up. libpq then tries its next host.
+pub(crate) async fn turn_away(stream: TcpStream, acceptor: Acceptor, reason: String) {
+    let (Ok(Arrival::Session { mut stream, .. }) | Err(Dismissal::Told { mut stream, .. })) =
+        receive(stream, &acceptor).await
+    else {
+        return;
+    };
+    let error = Error::new(state::CANNOT_CONNECT_NOW, "the database system is starting up");
+    let mut out = BytesMut::new();
+    backend::put_error(&mut out, Severity::Fatal, &error.detail(reason));
+    // The client may have gone.
+    drop(stream.write_all(&out).await.and(stream.shutdown().await));
 }
 
 async fn over_tls(stream: TcpStream, acceptor: &Acceptor) -> Result<Arrival, Dismissal> {

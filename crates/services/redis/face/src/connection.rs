@@ -32,11 +32,12 @@ use crate::wire::reply_writer::Protocol;
 use crate::wire::request_reader::{ReadError, Received, RequestReader};
 use bytes::{Bytes, BytesMut};
 use memory::Share;
-use node::{Access as _, NodeHandle, SecureStream};
+use node::{Access as _, ClientConnection, ListenerName, NodeHandle, SecureStream};
 use pipeline::{Part, Pipeline};
 use redis_commands::ranges::Route;
 use redis_commands::{Access, Answer, Call, Command, Ending, Merging, Program, named};
 use std::io;
+use std::net::SocketAddr;
 use std::ops::Range;
 use std::pin::pin;
 use std::sync::Arc;
@@ -59,6 +60,9 @@ pub(crate) struct Connection {
     pub(crate) shared: Arc<Shared>,
     pub(crate) thread: Arc<ThreadShare>,
     pub(crate) stream: SecureStream,
+    pub(crate) from: SocketAddr,
+    /// The listener by which the client came. It is sent to other nodes' listeners of that name.
+    pub(crate) network: ListenerName,
     reader: RequestReader,
     pub(crate) out: BytesMut,
     /// Of the node's memory, for large answers until they are sent.
@@ -142,20 +146,21 @@ impl Connection {
         node: NodeHandle,
         shared: Arc<Shared>,
         thread: Arc<ThreadShare>,
-        stream: SecureStream,
-        certified: Option<String>,
+        ClientConnection { stream, from, listener: network, user: certified }: ClientConnection,
     ) -> Connection {
         let login = Login::new(&node, &shared, certified);
         let reader = RequestReader::new(shared.budget.clone());
         let session = Session::new(shared.next_client(&node), login);
         let (out, share, listener) = (BytesMut::new(), None, None);
-        let entry = shared.clients.enter(session.id, [stream.peer(), stream.local()]);
+        let entry = shared.clients.enter(session.id, [Some(from), stream.local()]);
         let login_by = Instant::now() + LOGIN_TIMEOUT;
         let connection = Connection {
             node,
             shared,
             thread,
             stream,
+            from,
+            network,
             reader,
             out,
             share,

@@ -23,12 +23,16 @@ use crate::structure_group::StructureGroup;
 use crate::subscriptions::Subscriptions;
 use crate::thread_share::ThreadShare;
 use crate::wire::request_reader::RequestBudget;
-use node::{ClientConnection, ClientPort, Face, NodeHandle, Pending, Question, Reporting, Serving};
+use node::{
+    Acceptor, ClientConnection, ClientPort, Face, NodeHandle, Pending, Question, Reporting, Serving,
+};
 use pool::FrontEndPool;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use store::Caller;
+use tokio::io::AsyncWriteExt;
+use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
 
 const FACE: &str = "redis";
@@ -159,6 +163,10 @@ impl Face for RedisFace {
         Box::pin(async move { serve_port(node, shared, port).await })
     }
 
+    fn turn_away(&self, stream: TcpStream, acceptor: Acceptor, reason: String) -> Pending<()> {
+        Box::pin(turn_away(stream, acceptor, reason))
+    }
+
     /// A member keeps its copy of the available databases without clients, too.
     fn tasks(&self, node: NodeHandle) -> Vec<Pending<()>> {
         vec![
@@ -178,6 +186,15 @@ impl Face for RedisFace {
     }
 }
 
+/// Answers the first request as a Redis server that is loading its data.
+async fn turn_away(stream: TcpStream, acceptor: Acceptor, reason: String) {
+    let Ok(mut stream) = acceptor.accept(stream).await else { return };
+    let error = format!("-LOADING {}\r\n", reason.replace(['\r', '\n'], " "));
+    // The client may have gone. Its request is read, since closing over it would reset the answer.
+    drop(stream.write_all(error.as_bytes()).await.and(stream.shutdown().await));
+    drop(tokio::io::copy(&mut stream, &mut tokio::io::sink()).await);
+}
+
 pub(crate) async fn serve_port(
     node: NodeHandle,
     shared: Arc<Shared>,
@@ -192,9 +209,8 @@ pub(crate) async fn serve_port(
     let front_end = shared.front_ends.join(node.clone(), Arc::clone(&thread));
     let home = Arc::clone(&front_end);
     let served = port.serve(&node, async move |client: ClientConnection| {
-        let ClientConnection { stream, from, user } = client;
-        let connection =
-            Box::new(Connection::new(handle, Arc::clone(&shared), thread, stream, user));
+        let from = client.from;
+        let connection = Box::new(Connection::new(handle, Arc::clone(&shared), thread, client));
         let served = shared.front_ends.serve(home, connection).await;
         if let Err(Ended(why)) = served {
             tracing::debug!(%from, "a client's connection ended: {why}");

@@ -12,7 +12,7 @@ use crate::own_commands::{error, text, wrong_number};
 use crate::subscriptions::Missed;
 use bytes::Bytes;
 use clocks::NodeId;
-use node::{ClientPort, Face, NodeHandle, Serving};
+use node::{ClientPort, Face, ListenerName, NodeHandle, Serving};
 use redis_commands::{Answer, Message, MessageKind};
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -90,7 +90,7 @@ struct Place {
 }
 
 /// All nodes that serve a protocol. The first one leads the group with the keys, if it is known.
-fn places(node: &NodeHandle, face: &str) -> Vec<Place> {
+fn places(node: &NodeHandle, network: &ListenerName, face: &str) -> Vec<Place> {
     let Ok(core) = node.cluster() else { return Vec::new() };
     let groups = core.groups().unwrap_or_default();
     let group = groups.values().find(|group| group.kind == structures::CODE);
@@ -99,7 +99,7 @@ fn places(node: &NodeHandle, face: &str) -> Vec<Place> {
     let leader = known.unwrap_or(node.member_id());
     let place = |id| {
         let addresses = core.addresses(id).ok()?;
-        let address = addresses.into_iter().find(|address| address.face == face)?.address;
+        let address = network.address(face, &addresses)?;
         let (host, port) = address.rsplit_once(':')?;
         let host = host.trim_start_matches('[').trim_end_matches(']').to_owned();
         let is_connected = id == node.member_id() || node.connected_for(id).is_some();
@@ -116,7 +116,8 @@ fn places(node: &NodeHandle, face: &str) -> Vec<Place> {
 async fn watch(node: NodeHandle, shared: Arc<Shared>) {
     let mut known: Option<Place> = None;
     while !node.is_stopping() {
-        let leader = places(&node, "redis").into_iter().next().filter(|place| place.is_connected);
+        let servers = places(&node, &ListenerName::default(), "redis");
+        let leader = servers.into_iter().next().filter(|place| place.is_connected);
         if let Some((old, new)) = known.as_ref().zip(leader.as_ref()).filter(|(a, b)| a.id != b.id)
         {
             let names = shared.sentinel.as_ref().map(Names::all).unwrap_or_default();
@@ -187,10 +188,26 @@ fn master(name: Bytes, servers: &[Place], sentinels: usize) -> Option<Answer> {
 }
 
 impl Connection {
+    /// The text of a switch, with the addresses for this client's network. It is published with
+    /// those of the listeners without a name.
+    pub(crate) fn switch_in_network(&self, text: &[u8]) -> Bytes {
+        let unnamed = places(&self.node, &ListenerName::default(), "redis");
+        let own = places(&self.node, &self.network, "redis");
+        let mut words: Vec<&[u8]> = text.split(|byte| *byte == b' ').collect();
+        for [host, port] in words.get_mut(1..).unwrap_or_default().as_chunks_mut().0 {
+            let is_meant = |it: &&Place| it.host.as_bytes() == *host && it.port.as_bytes() == *port;
+            let id = unnamed.iter().find(is_meant).map(|place| place.id);
+            if let Some(place) = own.iter().find(|place| Some(place.id) == id) {
+                (*host, *port) = (place.host.as_bytes(), place.port.as_bytes());
+            }
+        }
+        words.join(&b' ').into()
+    }
+
     pub(crate) fn answer_as_sentinel(&self, arguments: &[Bytes]) -> Answer {
         let (subcommand, rest) = (arguments[0].to_ascii_lowercase(), &arguments[1..]);
-        let servers = places(&self.node, "redis");
-        let sentinels = || places(&self.node, FACE);
+        let servers = places(&self.node, &self.network, "redis");
+        let sentinels = || places(&self.node, &self.network, FACE);
         if let Some((name, names)) = rest.first().zip(self.shared.sentinel.as_ref()) {
             names.note(name);
         }
@@ -246,7 +263,10 @@ impl Connection {
 
     /// INFO: where the servers are.
     pub(crate) fn report_as_sentinel(&self) -> Answer {
-        let (servers, sentinels) = (places(&self.node, "redis"), places(&self.node, FACE).len());
+        let (servers, sentinels) = (
+            places(&self.node, &self.network, "redis"),
+            places(&self.node, &self.network, FACE).len(),
+        );
         let mut out = format!(
             "# Server\r\nredis_version:{}\r\nredis_mode:sentinel\r\n\r\n# Sentinel\r\n\
              sentinel_masters:{}\r\n",

@@ -114,10 +114,13 @@ impl Connection {
     }
 
     fn put_message(&mut self, heard: Heard) {
-        let Heard { topic, subscribed, message } = heard;
+        let Heard { topic, subscribed, mut message } = heard;
+        let is_switch = self.shared.sentinel.is_some() && message.channel == SWITCHED;
+        if is_switch {
+            message.text = self.switch_in_network(&message.text);
+        }
         // The events of a Sentinel are for all who have logged in, as is a general distrust.
-        let is_general = self.shared.sentinel.is_some() && message.channel == SWITCHED
-            || topic == Topic::Changes && message.changed_keys().is_none();
+        let is_general = is_switch || topic == Topic::Changes && message.changed_keys().is_none();
         if !is_general && !self.may_hear(message.database) {
             return;
         }

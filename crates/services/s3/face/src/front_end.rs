@@ -94,6 +94,15 @@ impl Face for S3Face {
         FACE
     }
 
+    fn turn_away(
+        &self,
+        stream: tokio::net::TcpStream,
+        acceptor: node::Acceptor,
+        reason: String,
+    ) -> Pending<()> {
+        grpc::turn_away(stream, acceptor, reason)
+    }
+
     fn serve(&self, node: NodeHandle, port: ClientPort) -> Serving {
         let shared = Arc::clone(&self.shared);
         Box::pin(async move {

@@ -39,6 +39,15 @@ impl Face for TemporalFace {
         FACE
     }
 
+    fn turn_away(
+        &self,
+        stream: tokio::net::TcpStream,
+        acceptor: node::Acceptor,
+        reason: String,
+    ) -> node::Pending<()> {
+        grpc::turn_away(stream, acceptor, reason)
+    }
+
     fn serve(&self, node: NodeHandle, port: ClientPort) -> Serving {
         let shared = Arc::clone(&self.shared);
         Box::pin(async move { serve_port(node, shared, port).await })
@@ -70,7 +79,7 @@ async fn serve_port(node: NodeHandle, shared: Arc<Shared>, port: ClientPort) -> 
     shared.is_prepared.get_or_init(|| initial_setup::prepare(&node, &shared)).await;
     let handle = node.clone();
     let served = port.serve(&node, move |client: ClientConnection| {
-        let (certified, from) = (client.user, client.stream.peer());
+        let (certified, from) = (client.user, Some(client.from));
         let mut dispatch = Dispatch { node: handle.clone(), shared, certified, from };
         let handler: Handler = Box::new(move |request| Answer::Boxed(dispatch.call(request)));
         grpc::serve(handle, client.stream, &grpc::connection_builder(None), handler)

@@ -74,9 +74,8 @@ impl SecureStream {
         }
     }
 
-    /// The address of the other side, unless the connection has broken.
-    #[must_use]
-    pub fn peer(&self) -> Option<SocketAddr> {
+    /// The address of the other side, unless the connection has broken. It may be a proxy's.
+    pub(crate) fn peer(&self) -> Option<SocketAddr> {
         self.tcp().peer_addr().ok().map(canonical)
     }
 

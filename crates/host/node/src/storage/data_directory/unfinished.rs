@@ -6,7 +6,10 @@
 //! Invariants: the mark is durable before the first step, and is removed after the last one. Every
 //! step can be repeated.
 
-use super::{DataDirectory, FIXTURES, IDENTITY_NEW, KnownMember, LOG_MADE, mark, replace_durably};
+use super::{
+    APPLICANT, APPLICANT_NEW, DataDirectory, FIXTURES, IDENTITY_NEW, KnownMember, LOG_MADE, mark,
+    replace_durably,
+};
 use clocks::NodeId;
 use std::fs::File;
 use std::io::{Error, ErrorKind};
@@ -53,7 +56,15 @@ impl DataDirectory {
         };
         // Left by a new file system, by a refused first start, or by a mark or identity that could
         // not be written.
-        let nothing = ["lost+found", "lock", FIXTURES, UNFINISHED_NEW, IDENTITY_NEW];
+        let nothing = [
+            "lost+found",
+            "lock",
+            FIXTURES,
+            UNFINISHED_NEW,
+            IDENTITY_NEW,
+            APPLICANT,
+            APPLICANT_NEW,
+        ];
         let is_nothing = |name: &std::ffi::OsStr| nothing.iter().any(|nothing| name == *nothing);
         let mut held = entries.flatten().filter(|entry| !is_nothing(&entry.file_name()));
         match held.next() {

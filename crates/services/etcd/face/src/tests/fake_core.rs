@@ -117,7 +117,7 @@ fn serve_face(handle: &NodeHandle, bcrypt_cost: u32) -> (EtcdFace, SocketAddr, J
     let serving = {
         let (handle, face) = (handle.clone(), face.clone());
         let limit = ConnectionLimit::of_process();
-        let port = ClientPort { listener, acceptor: Acceptor::Plain, limit };
+        let port = ClientPort::plain(listener, limit);
         std::thread::spawn(move || {
             block_on(async { face.serve(handle, port).await.expect("it serves") });
         })

@@ -58,17 +58,18 @@ impl Dispatch {
             let founded = self.found_groups().await;
             let directory = self.directory();
             let leader = directory.coordinating().and_then(|group| self.node.leader(group));
-            let broker = leader.and_then(|leader| directory.broker(leader)).cloned();
+            let broker = leader.and_then(|leader| directory.broker(leader));
+            let broker = broker.map(|broker| (broker.id, broker.endpoint(&self.listener)));
             founded
                 .map_err(|_| ErrorCode::CoordinatorNotAvailable)
                 .and(broker.ok_or(ErrorCode::CoordinatorNotAvailable))
         };
         let coordinator = |key: String| match &found {
-            Ok(broker) => Coordinator {
+            Ok((id, (host, port))) => Coordinator {
                 key,
-                node_id: broker.id,
-                host: broker.host.clone(),
-                port: broker.port,
+                node_id: *id,
+                host: host.clone(),
+                port: *port,
                 ..Coordinator::default()
             },
             Err(error) => Coordinator {

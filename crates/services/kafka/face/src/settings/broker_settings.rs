@@ -159,7 +159,8 @@ impl Dispatch {
         let number = |name, value: usize| (name, Kind::Number(0), value.to_string());
         let text = |name, value: String| (name, Kind::Text, value);
         let broker = directory.brokers.iter().find(|broker| broker.id.to_string() == id);
-        let address = broker.map(|broker| format!("{}:{}", broker.host, broker.port));
+        let address = broker.map(|broker| broker.endpoint(&self.listener));
+        let address = address.map(|(host, port)| format!("{host}:{port}"));
         let rack = broker.and_then(|broker| broker.rack.clone());
         let settings = [
             text("advertised.listeners", address.unwrap_or_default()),

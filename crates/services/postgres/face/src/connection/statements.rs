@@ -30,7 +30,7 @@ impl Connection {
             user: self.user.clone(),
             database: self.database.clone(),
             application: String::new(),
-            client: self.stream.peer(),
+            client: self.from,
             encryption: encryption(&self.stream),
             connected_at: now,
             transaction_since: None,

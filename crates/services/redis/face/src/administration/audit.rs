@@ -9,11 +9,11 @@ const SETTINGS_MAX: usize = 64;
 
 impl Connection {
     pub(crate) fn actor(&self) -> Actor {
-        Actor::of("redis", self.session.login.caller(), self.stream.peer())
+        Actor::of("redis", self.session.login.caller(), Some(self.from))
     }
 
     pub(crate) fn claimed_actor(&self, user: &[u8]) -> Actor {
-        Actor::new("redis", &String::from_utf8_lossy(user), self.stream.peer())
+        Actor::new("redis", &String::from_utf8_lossy(user), Some(self.from))
     }
 
     /// Writes an event if the error that a command is answered with is a denial.

@@ -9,7 +9,6 @@
 //!   no circle of redirects outlasts it.
 //! - Once a key is watched or a call is queued, no further range is redirected until EXEC.
 
-use super::Topology;
 use crate::connection::Connection;
 use crate::limits::{REDIRECT_KEPT, REDIRECTED_WITHIN};
 use crate::wire::request_reader::Received;
@@ -76,7 +75,8 @@ impl Connection {
         let barrier = node.read_barrier(GroupId::CONSISTENT_CORE, REDIRECTED_WITHIN);
         let Ok(()) = Box::pin(barrier).await else { return };
         let Ok(Some(map)) = router.known(node) else { return };
-        let Ok(topology) = Topology::new(node, map, self.stream.local()) else { return };
+        let Ok(topology) = self.topology_of(map) else { return };
+        let told = &mut self.redirects.0;
         let are_all_away = foreign.iter().all(|range| topology.other_leader(*range).is_some());
         for range in foreign {
             match topology.other_leader(range) {

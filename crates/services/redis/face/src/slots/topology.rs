@@ -6,11 +6,9 @@
 use crate::connection::Connection;
 use clocks::{GroupId, NodeId};
 use cluster::SlotMap;
-use node::NodeHandle;
 use redis_commands::ranges::slots_of;
 use redis_slot_tasks::{FACE, Unserved};
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use store::StoreFailure;
@@ -40,26 +38,22 @@ impl Connection {
     /// Founds the groups if there are none.
     pub(super) async fn topology(&self) -> Result<Topology, Unserved> {
         let map = self.shared.slots().router.map(&self.node).await?;
-        Ok(Topology::new(&self.node, map, self.stream.local())?)
+        Ok(self.topology_of(map)?)
     }
-}
 
-impl Topology {
-    /// `local` stands for this node until it has registered its address.
-    pub(super) fn new(
-        node: &NodeHandle,
-        map: Arc<SlotMap>,
-        local: Option<SocketAddr>,
-    ) -> Result<Topology, StoreFailure> {
+    /// With the addresses for this client's network.
+    pub(super) fn topology_of(&self, map: Arc<SlotMap>) -> Result<Topology, StoreFailure> {
+        // The local address stands for this node until it has registered its own.
+        let (node, local) = (&self.node, self.stream.local());
         let (core, own, mut nodes) = (node.cluster()?, node.member_id(), Vec::new());
         let mut ids: Vec<NodeId> = core.members()?.iter().map(|member| member.id).collect();
         if let Err(place) = ids.binary_search(&own) {
             ids.insert(place, own);
         }
         for id in ids {
-            let registered = core.addresses(id)?.into_iter().find(|one| one.face == FACE);
+            let registered = self.network.address(FACE, &core.addresses(id)?).map(str::to_owned);
             let stand_in = || local.map_or_else(|| ":0".to_owned(), |local| local.to_string());
-            let address = registered.map(|one| one.address).or_else(|| (id == own).then(stand_in));
+            let address = registered.or_else(|| (id == own).then(stand_in));
             let Some(address) = address else { continue };
             let (host, port) = address.rsplit_once(':').unwrap_or((&address, ""));
             let (host, port) =
@@ -76,7 +70,9 @@ impl Topology {
         let leaders = groups.into_iter().filter_map(leader).collect();
         Ok(Topology { map, nodes, own, leaders })
     }
+}
 
+impl Topology {
     /// The leader of the range's group, if it has this port and is up.
     pub(super) fn leader_of(&self, range: u8) -> Option<&ClusterNode> {
         self.leaders.get(&self.map.place(range).owner).map(|place| &self.nodes[*place])
