@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use local_cluster::member_process::on_path;
@@ -18,11 +18,15 @@ pub(in crate::commands) fn run(arguments: &[OsString]) -> Result<(), Failure> {
     Err(Failure::Failed(format!("cannot start {}: {error}", program.display())))
 }
 
-/// The lab that `QUORATE_LAB` names, or the one beside this program, or one on `PATH`.
+/// The lab that `QUORATE_LAB` names, or the one beside this program, or one on `PATH`. A debug
+/// build also finds the lab's release build.
 pub(in crate::commands) fn find() -> Result<PathBuf, Failure> {
     let named = std::env::var_os("QUORATE_LAB").filter(|path| !path.is_empty());
-    let beside = std::env::current_exe().ok().map(|own| own.with_file_name(PROGRAM));
-    let found = named.map(PathBuf::from).or(beside.filter(|path| path.is_file()));
+    let own = std::env::current_exe().ok();
+    let release = own.as_deref().and_then(Path::parent).filter(|it| it.ends_with("debug"));
+    let release = release.map(|debug| debug.with_file_name("release").join(PROGRAM));
+    let mut near = own.map(|own| own.with_file_name(PROGRAM)).into_iter().chain(release);
+    let found = named.map(PathBuf::from).or(near.find(|path| path.is_file()));
     found.or_else(|| on_path(PROGRAM)).ok_or_else(|| {
         Failure::Usage(format!(
             "there is no {PROGRAM} beside this program or on PATH: build it in the checkout with \
