@@ -4,6 +4,7 @@
 mod audit_log;
 mod budgets;
 mod init;
+mod listeners;
 mod remote_reads;
 
 use std::path::PathBuf;

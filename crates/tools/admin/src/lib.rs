@@ -24,6 +24,7 @@ pub mod replication;
 pub mod revival;
 pub mod sequence;
 pub mod shard_lists;
+pub mod shrinking;
 pub mod slot_lists;
 pub mod status_report;
 pub mod target_cluster;

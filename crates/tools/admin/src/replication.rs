@@ -12,7 +12,7 @@ use crate::command_error::CommandError;
 use crate::target_cluster::TargetCluster;
 
 /// Older versions have this factor, and report none.
-const DEFAULT_FACTOR: usize = 3;
+pub(crate) const DEFAULT_FACTOR: usize = 3;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Polls that may fail in a row, as while a node restarts.
 const FAILED_POLLS_MAX: u32 = 10;

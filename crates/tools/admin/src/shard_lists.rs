@@ -158,7 +158,7 @@ pub async fn move_partition(
 
 /// In how many groups a drained member votes for want of others. `None` while it still leads one,
 /// or votes where others could.
-fn votes_left(described: &DescribeShardsResponse, member: u64) -> Option<usize> {
+pub(crate) fn votes_left(described: &DescribeShardsResponse, member: u64) -> Option<usize> {
     let groups = &described.groups;
     // The first group has all members of the cluster.
     let all: BTreeSet<u64> = groups.first()?.voters.iter().copied().collect();

@@ -95,7 +95,7 @@ pub struct Arguments {
 #[derive(Debug, Subcommand)]
 pub enum Task {
     /// Write the settings, certificates and root password of a secure cluster: a folder for each
-    /// host. Also adds hosts and renews certificates.
+    /// host. Also adds and removes hosts, and renews certificates.
     Init(InitOptions),
     /// Run one node.
     Start(Box<StartOptions>),

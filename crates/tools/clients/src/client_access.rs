@@ -182,7 +182,7 @@ impl ClientAccess {
         let channel = self.connect(endpoint, timeout).await?;
         let token = match &self.user {
             None => None,
-            Some(user) => authenticate(channel.clone(), user).await?,
+            Some(user) => authenticate(channel.clone(), endpoint, user).await?,
         };
         Ok(InterceptedService::new(channel, Bearer { header: "token", value: token }))
     }
@@ -468,6 +468,7 @@ impl ClientTls {
 /// Logs in and returns a token; `None` if authentication is off.
 async fn authenticate(
     channel: Channel,
+    endpoint: &str,
     user: &User,
 ) -> Result<Option<MetadataValue<Ascii>>, ConnectError> {
     let request = AuthenticateRequest { name: user.name.clone(), password: user.password.clone() };
@@ -481,10 +482,10 @@ async fn authenticate(
             return Ok(None);
         }
         Err(status) => {
-            let sentence = format!("{}: {}", user.name, status.message());
+            let why = status.message().to_owned();
             return Err(match CallError::from(status) {
-                CallError::Refused(_) => ConnectError::Refused(sentence),
-                CallError::Unknown(_) => ConnectError::Unreachable(sentence),
+                CallError::Refused(_) => ConnectError::Refused(format!("{}: {why}", user.name)),
+                CallError::Unknown(_) => ConnectError::Unreachable(format!("{endpoint}: {why}")),
             });
         }
     };

@@ -76,7 +76,7 @@ pub struct DevPlan {
     /// Where clients are served besides the loopback interface.
     pub outside: Option<OutsideListeners>,
     /// Seeds a new cluster.
-    pub init: Option<OsString>,
+    pub init: Vec<OsString>,
     /// Whether the cluster was restored just now.
     pub is_restored: bool,
 }
@@ -117,7 +117,7 @@ pub async fn run(plan: &DevPlan) -> Result<(), String> {
         );
     }
     if layout.is_new(&directory) || plan.is_restored {
-        init_script::set_pending(&directory, plan.init.is_some())?;
+        init_script::set_pending(&directory, !plan.init.is_empty())?;
     }
     layout.record(&directory)?;
     regions::record(&directory, plan.regions).map_err(|error| error.to_string())?;
@@ -336,8 +336,7 @@ impl DevCluster<'_> {
     /// Runs the init script if it is due, and says who can reach the cluster.
     async fn finish_start(&self) -> Result<(), String> {
         let directory = &self.plan.data_dir;
-        if let Some(script) = self.plan.init.as_ref().filter(|_| init_script::is_pending(directory))
-        {
+        if !self.plan.init.is_empty() && init_script::is_pending(directory) {
             let running = (0..self.cluster.len()).filter(|member| self.runs(*member));
             let members: Vec<_> =
                 running.map(|it| self.cluster.spec(it).addresses.clone()).collect();
@@ -347,7 +346,7 @@ impl DevCluster<'_> {
             if let Some((files, password)) = certificates.zip(self.root_password.as_ref()) {
                 environment = environment.secured(&files.authority, password);
             }
-            init_script::run(script, &environment).await?;
+            init_script::run(&self.plan.init, &environment).await?;
             init_script::set_pending(directory, false)?;
         }
         if let Some(outside) = &self.plan.outside {

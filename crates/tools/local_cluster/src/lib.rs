@@ -22,7 +22,7 @@ mod client_environment;
 mod dev_guide;
 mod dev_regions;
 mod directory_owner;
-mod init_script;
+pub mod init_script;
 mod local_cluster;
 mod outside_listeners;
 mod running_process;

@@ -9,11 +9,18 @@ use clients::client_protocols::CLIENT_PROTOCOLS;
 
 use crate::port_plan::MemberAddresses;
 
+/// The protocols whose clients are sent to other nodes.
+const REFERRING: [&str; 4] = ["kafka", "redis", "sentinel", "redis-cluster"];
+/// Distance between the ports of one protocol's listeners.
+const PORT_STEP: u16 = 2;
+
 #[derive(Debug, Clone)]
 pub struct OutsideListeners {
     pub address: IpAddr,
     /// The host to which Kafka, Sentinel and Redis Cluster send their clients.
     pub advertised_host: Option<String>,
+    /// The names of further listeners, and the hosts to which their clients are sent.
+    pub named: Vec<(String, String)>,
 }
 
 impl OutsideListeners {
@@ -25,11 +32,18 @@ impl OutsideListeners {
                 continue;
             };
             let outside = SocketAddr::new(self.address, own.port());
-            options.push(match self.address.is_unspecified() || outside == own {
+            let mut listen = match self.address.is_unspecified() || outside == own {
                 true => format!("--{name}={outside}"),
                 false => format!("--{name}={own},{outside}"),
-            });
-            options.push(format!("--advertise-{name}={host}:{}", own.port()));
+            };
+            let (mut advertised, mut port) =
+                (format!("--advertise-{name}={host}:{}", own.port()), own.port());
+            for (network, host) in self.named.iter().filter(|_| REFERRING.contains(&name)) {
+                port = port.saturating_add(PORT_STEP);
+                listen += &format!(",{network}={}", SocketAddr::new(self.address, port));
+                advertised += &format!(",{network}={}:{port}", bracketed(host));
+            }
+            options.extend([listen, advertised]);
         }
         options
     }
@@ -37,13 +51,19 @@ impl OutsideListeners {
     /// The names and addresses at which clients expect a certificate to be valid.
     pub(crate) fn hosts(&self) -> Vec<String> {
         let own = (!self.address.is_unspecified()).then(|| self.address.to_string());
-        own.into_iter().chain(self.advertised_host.clone()).collect()
+        let named = self.named.iter().map(|(_, host)| host.clone());
+        own.into_iter().chain(self.advertised_host.clone()).chain(named).collect()
     }
 
     /// A line for the user. `has_password` says whether clients must log in.
     pub(crate) fn announcement(&self, has_password: bool) -> String {
         let (address, host) = (self.address, self.host());
-        let served = format!("the client ports listen on {address}, and are advertised at {host}");
+        let mut served =
+            format!("the client ports listen on {address}, and are advertised at {host}");
+        for ((name, host), number) in self.named.iter().zip(1..) {
+            served +=
+                &format!(", and for {name} at {host} (each port plus {})", number * PORT_STEP);
+        }
         if has_password || address.is_loopback() {
             return format!("quorate: {served}");
         }
@@ -57,7 +77,10 @@ impl OutsideListeners {
     fn host(&self) -> String {
         let own =
             if self.address.is_unspecified() { Ipv4Addr::LOCALHOST.into() } else { self.address };
-        let host = self.advertised_host.clone().unwrap_or_else(|| own.to_string());
-        if host.contains(':') { format!("[{host}]") } else { host }
+        bracketed(&self.advertised_host.clone().unwrap_or_else(|| own.to_string()))
     }
+}
+
+fn bracketed(host: &str) -> String {
+    if host.contains(':') { format!("[{host}]") } else { host.to_owned() }
 }

@@ -52,7 +52,7 @@ const SINGLE_NODE_OPTION: &str = "--heartbeat-ms=20";
 pub struct TestPlan {
     /// The program and its arguments; not empty.
     pub command: Vec<OsString>,
-    pub init: Option<OsString>,
+    pub init: Vec<OsString>,
     /// The time between the return of a killed leader and the next kill.
     pub kill_interval: Option<Duration>,
     /// Whether the nodes have the data of a backup. Its passwords are not known here.
@@ -122,9 +122,7 @@ impl TestCluster {
         };
         let first = kills.as_ref().map_or(&members[0], LeaderKills::addresses);
         let environment = ClientEnvironment::new(first, &members);
-        if let Some(script) = &plan.init {
-            init_script::run(script, &environment).await?;
-        }
+        init_script::run(&plan.init, &environment).await?;
         let mut child = match self.relay.run_command(|| spawn(&plan.command, &environment)) {
             Ok(child) => child,
             Err(code) => return Ok(code),

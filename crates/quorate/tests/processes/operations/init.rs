@@ -70,6 +70,14 @@ fn keys_are_private_and_never_overwritten_and_certificates_are_strict() {
     verify_strictly(here, "n1/ca.pem", "-verify_ip 10.0.0.2 n2/node.pem");
     verify_strictly(here, "n1/ca.pem", "-verify_ip fd00::3 n3/node.pem");
 
+    assert!(read("n1/quorate.toml").contains("n3=https://[fd00::3]:2380"));
+    assert_eq!(run(QUORATE, here, "init --dir . --remove n3 n9").0, Some(2));
+    init(here, "--remove fd00::3");
+    let removed = read("n3/node.pem");
+    init(here, "--renew");
+    assert!(read("n3/node.pem") == removed && !read("operator/env").contains("fd00::3"));
+    assert!(!read("n1/quorate.toml").contains("fd00::3"));
+
     clients::local_certificates::LocalCertificates::make(&here.join("dev")).expect("certificates");
     verify_strictly(here, "dev/ca.pem", "dev/member.pem");
     std::fs::copy(here.join("dev/ca.pem"), here.join("operator/ca.pem")).expect("it is writable");
@@ -123,6 +131,46 @@ fn a_cluster_begins_closed_keeps_a_new_password_and_tells_its_status_without_a_m
     assert!(post("maintenance/status", &token, "{}").contains("version"));
     let read = post("kv/range", &token, r#"{"key":"YQ==","serializable":true}"#);
     assert!(read.contains("etcdserver: ") && !read.contains("revision\":"), "{read}");
+}
+
+#[test]
+#[ignore = "processes"]
+fn nodes_found_replace_themselves_join_and_leave() {
+    let offset = free_offset(1);
+    let scratch = Scratch::new("init-self-joins");
+    let here = scratch.0.as_path();
+    init(here, &format!("--offset {offset} 127.0.9.1 127.0.9.2 127.0.9.3"));
+    let start = |name: &str| {
+        start(&["--config", &here.join(name).join("quorate.toml").display().to_string()])
+    };
+    let access = format!("--cacert {}", here.join("operator/ca.pem").display());
+    let password = std::fs::read_to_string(here.join("operator/root-password")).expect("a file");
+    let at = |host: u8| {
+        Terminal::at(&format!("127.0.9.{host}:{}", 2379 + offset))
+            .as_user("root", password.trim_end())
+    };
+    let (mut first, second) = (start("n1"), start("n2"));
+    first.line_with("there is no reply from n3 at 127.0.9.3");
+    let _third = start("n3");
+    at(1).eventually(&format!("put greeting hello {access}"));
+
+    // Without n2, the cluster needs the data that n1 has lost.
+    drop((first, second));
+    std::fs::remove_dir_all(here.join("n1/data")).expect("it was made");
+    let mut first = start("n1");
+    first.line_with("has no majority");
+    let _second = start("n2");
+    first.line_with("remove its former self");
+    first.line_with("this member votes in every group");
+    assert!(at(1).eventually(&format!("get greeting {access}")).contains("hello"));
+
+    init(here, "--add 127.0.9.4");
+    let mut fourth = start("n4");
+    fourth.line_with("this member votes in every group");
+    let shrink = format!("member shrink --to 3 {access}");
+    assert!(at(4).done(&shrink).ends_with("removed n4\nthe nodes are n1, n2, n3\n"));
+    assert_eq!(fourth.wait().code(), Some(3));
+    assert_eq!(at(1).done(&shrink), "the nodes are n1, n2, n3\n");
 }
 
 #[test]

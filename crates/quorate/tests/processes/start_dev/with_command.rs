@@ -38,6 +38,21 @@ fn left_behind(scratch: &Scratch) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "processes"]
+fn all_seed_scripts_run_in_order_and_a_folder_stands_for_its_files() {
+    let scratch = Scratch::new("with-scripts");
+    std::fs::create_dir_all(scratch.0.join("seeds")).expect("made");
+    for name in ["2.sh", "1.sh", "notes.txt"] {
+        std::fs::write(scratch.0.join("seeds").join(name), format!("echo {name} >>ran")).unwrap();
+    }
+    let options = ["--init", "seeds", "--init", "echo last >>ran"];
+    assert_eq!(
+        text(&succeeded(&mut dev(&scratch, &options, "cat ran")).stdout),
+        "1.sh\n2.sh\nlast\n"
+    );
+}
+
+#[test]
 fn a_command_gets_a_seeded_cluster_its_streams_and_its_exit_code() {
     let scratch = Scratch::new("with-command");
     let init = "for _ in 1 2; do for what in 'buckets create' 'topics create' 'role add' \

@@ -68,10 +68,10 @@ pub struct DevOptions {
     /// Run the etcd servers of this binary instead of Quorate.
     #[arg(long, hide = true)]
     pub etcd_binary: Option<PathBuf>,
-    /// Seed a new cluster with a shell script, a program, a .sql file for psql, or a command line.
-    /// It gets the same variables as a COMMAND.
+    /// Seed a new cluster with a shell script, a program, a .sql file for psql, a command line, or
+    /// the files of a folder by name. Several run in order, with the same variables as a COMMAND.
     #[arg(long, value_name = "SCRIPT", conflicts_with = "etcd_binary")]
-    pub init: Option<OsString>,
+    pub init: Vec<OsString>,
     /// Also serve clients at this IP address, such as 0.0.0.0 in a container.
     #[arg(long, value_name = "ADDRESS", conflicts_with = "etcd_binary")]
     pub listen: Option<IpAddr>,
@@ -79,6 +79,10 @@ pub struct DevOptions {
     /// the address of --listen, or 127.0.0.1 for a wildcard].
     #[arg(long, value_name = "HOST", requires = "listen", value_parser = parse_host)]
     pub advertise_host: Option<String>,
+    /// Also serve Kafka, Redis, Sentinel and Redis Cluster clients of a further network, which reach
+    /// the nodes at HOST. The first of these listeners has each port plus 2, the next plus 4.
+    #[arg(long, value_name = "NAME=HOST", requires = "listen", value_parser = parse_listener)]
+    pub named_listener: Vec<(String, String)>,
     /// While COMMAND runs, kill a leader, start it again, wait this long, and repeat. Then list the
     /// faults. Implies three nodes [default: 2s].
     #[arg(
@@ -103,6 +107,11 @@ fn parse_interval(text: &str) -> Result<Duration, String> {
     let time = chaos_options::parse_delay(text).or_else(|_| chaos_options::parse_duration(text));
     let time = time.ok().filter(|time| *time <= Duration::from_secs(24 * 3600));
     time.ok_or_else(|| "it should look like 500ms, 10s or 1m, and be at most a day".to_owned())
+}
+
+fn parse_listener(text: &str) -> Result<(String, String), String> {
+    let (name, host) = text.split_once('=').ok_or("it should look like inside=quorate")?;
+    Ok((name.to_owned(), parse_host(host)?))
 }
 
 fn parse_host(text: &str) -> Result<String, String> {

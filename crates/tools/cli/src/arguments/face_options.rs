@@ -43,9 +43,14 @@ impl Args for FaceOptions {
                 "redis-cluster" => "Redis Cluster clients".to_owned(),
                 name => format!("{}{} clients", name[..1].to_uppercase(), &name[1..]),
             };
-            let listen = format!("Listen address for {clients}: host:port [default: off]");
-            let reach =
-                format!("host:port at which {clients} reach this node [default: as --{name}]");
+            let named = match name == "kafka" || name.starts_with("redis") || name == "sentinel" {
+                true => ", then NAME=host:port for each further network",
+                false => "",
+            };
+            let listen = format!("Listen address for {clients}: host:port{named} [default: off]");
+            let reach = format!(
+                "host:port at which {clients} reach this node{named} [default: as --{name}]"
+            );
             [
                 option(name).value_name("LISTEN").help(listen),
                 // The parser borrows its names for as long as the process runs.

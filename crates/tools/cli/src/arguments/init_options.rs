@@ -17,6 +17,10 @@ pub struct InitOptions {
     /// Write folders for further hosts of the cluster in --dir.
     #[arg(long, conflicts_with = "offset")]
     pub add: bool,
+    /// Forget these hosts of the cluster in --dir, by name or address, after their nodes were
+    /// removed. Their certificates are not renewed any more.
+    #[arg(long, conflicts_with_all = ["add", "renew", "offset", "data_dir", "san"])]
+    pub remove: bool,
     /// Issue a new certificate for each host of the cluster in --dir. All keys stay.
     #[arg(long, conflicts_with_all = ["hosts", "add", "offset", "data_dir"])]
     pub renew: bool,

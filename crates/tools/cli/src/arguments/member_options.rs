@@ -55,6 +55,13 @@ pub enum MemberTask {
         /// Name or id of the node.
         member: String,
     },
+    /// Drain and remove nodes in turn, until so many remain. Those with the highest numbers at the
+    /// end of their names go first.
+    Shrink {
+        /// Number of nodes that remain.
+        #[arg(long, value_name = "NODES", value_parser = clap::value_parser!(u8).range(1..))]
+        to: u8,
+    },
     /// Make a node the leader of the etcd keys' Raft group. `quorate drain` transfers all of a
     /// node's leadership.
     MoveLeader {

@@ -42,9 +42,17 @@ pub struct StartOptions {
     /// 127.0.0.1:2381, or any free port if that one is taken].
     #[arg(long)]
     pub admin: Option<String>,
-    /// `new` for a new cluster; `existing` for a node that was added to a running one.
+    /// `new` for a new cluster; `existing` for a node that was added to a running one; `auto` to
+    /// found, join or replace this node's former self, as the other nodes' replies demand.
     #[arg(long)]
     pub initial_cluster_state: Option<String>,
+    /// Let nodes with a peer certificate add themselves, and replace their former selves.
+    #[arg(long, num_args = 0..=1, default_missing_value = "true", require_equals = true)]
+    pub accept_joins: Option<bool>,
+    /// Addresses or networks of load balancers that name their clients by the PROXY protocol,
+    /// version 2, separated by commas.
+    #[arg(long, value_name = "NETWORKS")]
+    pub trusted_proxies: Option<String>,
     /// URL at which other nodes reach this one [default: as in --initial-cluster].
     #[arg(long)]
     pub initial_advertise_peer_urls: Option<String>,

@@ -11,6 +11,7 @@ use clients::local_certificates::LocalCertificates;
 use local_cluster::clone_directory::is_clone;
 use local_cluster::dev_cluster::{self, DevPlan};
 use local_cluster::dev_directory;
+use local_cluster::init_script;
 use local_cluster::local_member;
 use local_cluster::regions::WantedRegions;
 use local_cluster::{ForeignPageCheck, OutsideListeners};
@@ -44,6 +45,7 @@ pub(super) fn run(binary: &dyn Binary, options: DevOptions) -> Result<(), Failur
     if is_clone(&options.data_dir).map_err(Failure::Usage)? && options.secure {
         return Err(Failure::Usage("a clone keeps its source's users: leave --secure out".into()));
     }
+    let init = init_script::steps(&options.init).map_err(Failure::Usage)?;
     let layout = dev_directory::lay_out(&options.data_dir, options.nodes, options.offset);
     let layout = layout.map_err(Failure::Usage)?;
     let wanted = WantedRegions { count: options.regions, round_trip: options.region_delay };
@@ -55,9 +57,12 @@ pub(super) fn run(binary: &dyn Binary, options: DevOptions) -> Result<(), Failur
         layout,
         regions: regions.map_err(|error| Failure::Usage(error.to_string()))?,
         server: super::server(options.etcd_binary.as_deref(), node_options(&options))?,
-        outside: { options.listen }
-            .map(|address| OutsideListeners { address, advertised_host: options.advertise_host }),
-        init: options.init,
+        outside: { options.listen }.map(|address| OutsideListeners {
+            address,
+            advertised_host: options.advertise_host,
+            named: options.named_listener,
+        }),
+        init,
         is_restored: options.from.is_some(),
         data_dir: options.data_dir,
         json: options.json,

@@ -1,9 +1,9 @@
-//! `quorate init`: writes the files of a secure cluster, adds hosts to them, and renews their
+//! `quorate init`: writes the files of a secure cluster, adds and removes hosts, and renews their
 //! certificates. It contacts no machine.
 //!
 //! ```text
 //! DIR/NAME/      quorate.toml  ca.pem  node.pem  node-key.pem  root-password
-//! DIR/operator/  env  cluster.json  ca.pem  ca-key.pem  root-password
+//! DIR/operator/  env  aws-config  cluster.json  ca.pem  ca-key.pem  root-password
 //! ```
 //! Invariants: a key or password is written only to a file that did not exist. Everything is
 //! checked and signed before the first file is written.
@@ -24,6 +24,7 @@ use crate::arguments::InitOptions;
 use inventory::{Host, Inventory, OPERATOR};
 
 const INVENTORY: &str = "cluster.json";
+const AWS_CONFIG: &str = "aws-config";
 const AUTHORITY: &str = "ca.pem";
 const AUTHORITY_KEY: &str = "ca-key.pem";
 const CERTIFICATE: &str = "node.pem";
@@ -53,18 +54,19 @@ struct Cluster {
 }
 
 pub(super) fn run(binary: &dyn Binary, options: &InitOptions) -> Result<(), Failure> {
-    let mut cluster = match options.add || options.renew {
+    let mut cluster = match options.add || options.renew || options.remove {
         true => Cluster::load(&options.dir),
         false => Cluster::create(options),
     }
     .map_err(Failure::Usage)?;
-    let known = cluster.inventory.hosts.len();
+    let known = cluster.inventory.hosts.clone();
     cluster.plan(binary, options).map_err(Failure::Usage)?;
     cluster.files.iter().try_for_each(write).map_err(Failure::Failed)?;
     let (inventory, directory) = (&cluster.inventory, &options.dir);
     say(match options.renew {
         true => texts::after_renewal(inventory, directory, options.days),
-        false => texts::next_steps(inventory, directory, &inventory.hosts[known..]),
+        false if options.remove => texts::after_removal(inventory, directory, &known),
+        false => texts::next_steps(inventory, directory, &inventory.hosts[known.len()..]),
     });
     Ok(())
 }
@@ -107,14 +109,20 @@ impl Cluster {
             for host in self.inventory.hosts.clone() {
                 self.plan_certificate(&host, options.days)?;
             }
+        } else if options.remove {
+            options.hosts.iter().try_for_each(|it| self.inventory.remove_host(it).map(drop))?;
+            self.plan_lists();
         } else {
             self.plan_hosts(binary, options)?;
+            self.plan_lists();
         }
         let operator = std::path::absolute(self.directory.join(OPERATOR));
         let operator =
             operator.map_err(|error| format!("{}: {error}", self.directory.display()))?;
         let variables = texts::client_variables(&self.inventory, &operator);
         self.add_file(OPERATOR, "env", variables, Kind::Public);
+        let profile = texts::aws_config(&self.inventory, &operator);
+        self.add_file(OPERATOR, AWS_CONFIG, profile, Kind::Public);
         self.add_file(OPERATOR, INVENTORY, self.inventory.to_json(), Kind::Public);
         Ok(())
     }
@@ -141,7 +149,11 @@ impl Cluster {
         for (host, key) in added {
             let folder = self.directory.join(&host.name);
             if folder.symlink_metadata().is_ok() {
-                return Err(format!("{} exists, and init never overwrites keys", folder.display()));
+                return Err(format!(
+                    "{} exists, and init never overwrites keys: delete it if its node was removed, \
+                     or choose another NAME=HOST",
+                    folder.display()
+                ));
             }
             let protocols = binary.protocols();
             let settings = texts::settings(&self.inventory, &host, &protocols);
@@ -154,6 +166,17 @@ impl Cluster {
             self.plan_certificate(&host, options.days)?;
         }
         Ok(())
+    }
+
+    /// Updates `initial-cluster` in the folders that exist. A node that has lost its disk asks the
+    /// listed hosts, and would found a new cluster if all of those were empty too.
+    fn plan_lists(&mut self) {
+        for host in self.inventory.hosts.clone() {
+            let old = read(&self.directory.join(&host.name).join(SETTINGS)).unwrap_or_default();
+            if let Some(new) = texts::with_current_list(&self.inventory, &old) {
+                self.add_file(&host.name, SETTINGS, new, Kind::Public);
+            }
+        }
     }
 
     /// Needs only the public key, so the host's folder may have been moved away.

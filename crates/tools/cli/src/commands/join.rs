@@ -2,6 +2,8 @@
 //!
 //! Once the data directory has an identity, this is the same as `quorate start`.
 
+use std::sync::Arc;
+
 use admin::cluster_admission::{Admission, admit};
 use local_cluster::local_member::{self, LocalMember};
 use local_cluster::port_plan::MemberAddresses;
@@ -63,7 +65,8 @@ pub(super) fn run(binary: &dyn Binary, options: JoinOptions) -> Result<(), Failu
         seat.start(&config, services).map_err(|sentence| start::failure(&config, sentence))?;
     remember_addresses(&node, &config);
     node.leave_merges_unfinished();
-    start::serve(node, &config, stop_with_stdin)
+    start::stop_or_exit_when_told(Arc::new(node.stopper().into()), stop_with_stdin)?;
+    start::serve(node, &config)
 }
 
 /// Records the addresses, so that a `quorate dev` in the parent directory finds this member.
@@ -77,13 +80,9 @@ fn remember_addresses(node: &Node, config: &NodeConfig) {
     }
 }
 
-/// The node's own settings. The cluster itself tells the other members.
+/// The node's own settings. The cluster tells the other members, so `initial-cluster` gives only
+/// this node's address.
 fn alone(settings: &Settings) -> Result<NodeConfig, String> {
-    if settings.initial_cluster.is_some() || settings.initial_cluster_state.is_some() {
-        return Err("join asks the cluster who its nodes are: leave initial-cluster out, or use \
-                    quorate start with initial-cluster-state existing"
-            .to_owned());
-    }
     let config = settings.clone().resolve()?;
     let address = config.own_peer_address();
     let (host, _) = address.rsplit_once(':').unwrap_or((address, ""));

@@ -18,8 +18,9 @@ pub(super) fn run(options: MemberOptions) -> Result<(), Failure> {
                 let tell = |sentence: &str| eprintln!("quorate: {sentence}");
                 let added = members::add(cluster, new, tell).await?;
                 say(format!(
-                    "added {name} as {:x}; start it with an empty directory, its addresses for \
-                     clients and these options:",
+                    "added {name} as {:x}; start it with its folder from quorate init, or else with \
+                     an empty directory, its certificates, its addresses for clients and these \
+                     options:",
                     added.id
                 ));
                 say(format!(
@@ -39,6 +40,10 @@ pub(super) fn run(options: MemberOptions) -> Result<(), Failure> {
             MemberTask::Remove { member } => {
                 members::remove(cluster, &member).await?;
                 say(format!("removed {member}"));
+            }
+            MemberTask::Shrink { to } => {
+                let left = admin::shrinking::shrink(cluster, to.into(), say).await?;
+                say(format!("the nodes are {}", left.join(", ")));
             }
             MemberTask::MoveLeader { member } => {
                 members::move_leader(cluster, &member).await?;

@@ -5,6 +5,7 @@ use std::fs::DirBuilder;
 use std::net::SocketAddr;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use node::{Node, Settings};
 
@@ -79,5 +80,6 @@ fn serve(binary: &dyn Binary, options: &StartDevOptions, data_dir: &Path) -> Res
         node.leave_merges_unfinished();
     }
     say(format!("workflows are served on {address}"));
-    start::serve(node, &config, false)
+    start::stop_or_exit_when_told(Arc::new(node.stopper().into()), false)?;
+    start::serve(node, &config)
 }

@@ -5,11 +5,14 @@
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::Command;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use node::{Addresses, DataDirectory, LogConfig, Node, NodeConfig, Protocol, Service, Settings};
+use node::{
+    Addresses, ClusterState, DataDirectory, LogConfig, Node, NodeConfig, NodeSeat, Protocol,
+    Service, Settings, Stopper,
+};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::Notify;
 
@@ -33,13 +36,39 @@ pub(super) fn run(
     if node::is_standby(&config) {
         return stand_by(&config, &services, stop_with_stdin);
     }
-    let node = Node::start(&config, services).map_err(|sentence| failure(&config, sentence))?;
+    let seat = NodeSeat::take(&config, &services).map_err(|sentence| failure(&config, sentence))?;
+    let stopper = Arc::<OnceLock<Stopper>>::default();
+    // Such a node may wait for long, and the first process of a container ignores other signals.
+    let may_wait = seat.is_new() && config.cluster_state == ClusterState::Auto;
+    if may_wait {
+        stop_or_exit_when_told(Arc::clone(&stopper), stop_with_stdin)?;
+    }
+    let node = seat.start(&config, services).map_err(|sentence| failure(&config, sentence))?;
+    stopper.get_or_init(|| node.stopper());
     // Otherwise the process that started this node has warned.
     if !stop_with_stdin {
         super::warn_if_unoptimised(binary);
     }
     node.leave_merges_unfinished();
-    serve(node, &config, stop_with_stdin)
+    if !may_wait {
+        stop_or_exit_when_told(stopper, stop_with_stdin)?;
+    }
+    serve(node, &config)
+}
+
+/// Without a node yet, there is nothing to stop in good order.
+pub(super) fn stop_or_exit_when_told(
+    stopper: Arc<OnceLock<Stopper>>,
+    stop_with_stdin: bool,
+) -> Result<(), Failure> {
+    let stop = move || match stopper.get() {
+        Some(stopper) => stopper.stop(),
+        None => {
+            node::log_queue::flush();
+            std::process::exit(0);
+        }
+    };
+    stop_when_told(stop, stop_with_stdin)
 }
 
 /// Follows an archive, and starts again as a member once the standby is promoted.
@@ -79,18 +108,19 @@ fn stop_when_told(
 }
 
 /// Runs a started node until it is told to stop.
-pub(super) fn serve(node: Node, config: &NodeConfig, stop_with_stdin: bool) -> Result<(), Failure> {
+pub(super) fn serve(node: Node, config: &NodeConfig) -> Result<(), Failure> {
     let Addresses { etcd, peer, admin } = node.addresses();
     let name = &config.name;
     eprintln!("{name} serves etcd clients on {etcd}, peers on {peer}, operators on {admin}");
     let others = config.faces.iter().flat_map(|face| {
-        face.listen.iter().map(|listen| format!("{} on {}", face.face, listen.address))
+        let named = face.named.iter().map(|it| format!("{} ({})", it.listen.address, it.name));
+        let addresses = face.listen.iter().map(|listen| listen.address.clone()).chain(named);
+        addresses.map(|address| format!("{} on {address}", face.face))
     });
     if !config.faces.is_empty() {
         eprintln!("{name} also serves {}", others.collect::<Vec<_>>().join(", "));
     }
-    let (stopper, told) = (node.stopper(), node.stopper());
-    stop_when_told(move || told.stop(), stop_with_stdin)?;
+    let stopper = node.stopper();
     let ended = node.wait();
     if stopper.wants_restart() {
         return Err(Failure::Failed(format!("cannot start again: {}", start_again())));
@@ -226,6 +256,8 @@ fn flags(options: StartOptions, protocols: &[Protocol]) -> Settings {
         initial_cluster: options.initial_cluster,
         initial_cluster_token: options.initial_cluster_token,
         initial_cluster_state: options.initial_cluster_state,
+        accept_joins: options.accept_joins,
+        trusted_proxies: options.trusted_proxies,
         initial_advertise_peer_urls: options.initial_advertise_peer_urls,
         advertise_etcd: options.advertise_etcd,
         web_skip_client_cert: options.web_skip_client_cert,

@@ -17,6 +17,7 @@ pub(in crate::commands) fn translate(
     for (option, value) in [
         ("--listen", Some(listen)),
         ("--advertise-host", own("ADVERTISE_HOST")),
+        ("--named-listener", own("NAMED_LISTENER")),
         ("--init", own("INIT")),
         ("--data-dir", variable("QUORATE_DATA_DIR")),
     ] {

@@ -4,6 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use local_cluster::init_script;
 use local_cluster::port_plan::MEMBERS_MAX;
 use local_cluster::test_cluster::{TestCluster, TestPlan, launcher};
 
@@ -60,7 +61,7 @@ fn supervise(
     }
     let plan = TestPlan {
         command: options.command.clone(),
-        init: options.init.clone(),
+        init: init_script::steps(&options.init).map_err(Failure::Usage)?,
         kill_interval: options.kill_leaders,
         is_restored: options.from.is_some(),
     };

@@ -23,6 +23,9 @@ pub(super) struct Inventory {
     /// Further names for all certificates.
     names: Vec<String>,
     pub(super) hosts: Vec<Host>,
+    /// False for a cluster from version 0.7.0 or older, whose nodes may still run that version.
+    #[serde(default)]
+    pub(super) accepts_joins: bool,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -38,7 +41,8 @@ pub(super) struct Host {
 
 impl Inventory {
     pub(super) fn new(token: String, offset: u16) -> Inventory {
-        Inventory { token, offset, data_dir: None, names: Vec::new(), hosts: Vec::new() }
+        let (names, hosts) = Default::default();
+        Inventory { token, offset, data_dir: None, names, hosts, accepts_joins: true }
     }
 
     pub(super) fn parse(text: &str) -> Result<Inventory, String> {
@@ -76,11 +80,26 @@ impl Inventory {
             return Err(format!("there is a node {name} already: choose another NAME=HOST"));
         }
         if let Some(other) = self.hosts.iter().find(|host| host.address == address) {
-            return Err(format!("{address} is already the host of {}", other.name));
+            return Err(format!(
+                "{address} is already the host of {}: after a lost disk, copy its folder there \
+                 again, or forget it with --remove first",
+                other.name
+            ));
         }
         let host = Host { name, address, is_founder, public_key };
         self.hosts.push(host.clone());
         Ok(host)
+    }
+
+    /// `given` is the name or the address of a host.
+    pub(super) fn remove_host(&mut self, given: &str) -> Result<Host, String> {
+        let address = address(given).unwrap_or_default();
+        let by_address = || self.hosts.iter().position(|host| host.address == address);
+        match self.hosts.iter().position(|host| host.name == given).or_else(by_address) {
+            Some(_) if self.hosts.len() == 1 => Err(format!("{given} is the cluster's last host")),
+            Some(place) => Ok(self.hosts.remove(place)),
+            None => Err(format!("the cluster has no host {given}")),
+        }
     }
 
     pub(super) fn add_names(&mut self, given: &[String]) -> Result<(), String> {

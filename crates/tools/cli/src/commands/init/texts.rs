@@ -5,7 +5,7 @@ use std::path::Path;
 use node::Protocol;
 
 use super::inventory::{Host, Inventory, OPERATOR};
-use super::{AUTHORITY, CERTIFICATE, KEY, PASSWORD, SETTINGS};
+use super::{AUTHORITY, AWS_CONFIG, CERTIFICATE, KEY, PASSWORD, SETTINGS};
 use crate::commands::config_directory::CONFIG_DIR;
 
 const ETCD_PORT: u16 = 2379;
@@ -14,6 +14,9 @@ const ADMIN_PORT: u16 = 2381;
 const POSTGRES_PORT: u16 = 5432;
 const S3_PORT: u16 = 9000;
 
+const LISTS_CHANGED: &str = "Copy the initial-cluster line of each other folder's quorate.toml to \
+                             its host. No node needs a restart: a node reads that line only after it has lost its disk.";
+
 pub(super) fn settings(inventory: &Inventory, host: &Host, protocols: &[Protocol]) -> String {
     // Several hosts on loopback share one machine, so each keeps to its own address.
     let (everywhere, private) = match host.is_loopback() {
@@ -21,17 +24,20 @@ pub(super) fn settings(inventory: &Inventory, host: &Host, protocols: &[Protocol
         false => ("0.0.0.0", "127.0.0.1"),
     };
     let listen = |port| inventory.endpoint(everywhere, port);
-    let members =
-        inventory.hosts.iter().map(|it| format!("{}={}", it.name, peer_url(inventory, it)));
+    let state = match (inventory.accepts_joins, host.is_founder) {
+        (true, _) => "auto",
+        (false, true) => "new",
+        (false, false) => "existing",
+    };
     let data_dir = inventory.data_dir.clone().unwrap_or_else(|| format!("{CONFIG_DIR}/data"));
     let mut lines = vec![
         format!("# Settings of the node on {}; quorate start --help lists all.", host.address),
         format!("# {CONFIG_DIR} is the folder of this file.\n"),
         line("name", &host.name),
         line("data-dir", &data_dir),
-        "\n# Read only at the first start.".to_owned(),
-        line("initial-cluster", &members.collect::<Vec<_>>().join(",")),
-        line("initial-cluster-state", if host.is_founder { "new" } else { "existing" }),
+        "\n# Read only at a start with an empty data directory.".to_owned(),
+        list_of_hosts(inventory),
+        line("initial-cluster-state", state),
         line("initial-cluster-token", &inventory.token),
         "\n# No client is served before authentication is on.".to_owned(),
         file("initial-root-password-file", PASSWORD),
@@ -54,10 +60,30 @@ pub(super) fn settings(inventory: &Inventory, host: &Host, protocols: &[Protocol
         file("peer-cert-file", CERTIFICATE),
         file("peer-key-file", KEY),
         file("peer-trusted-ca-file", AUTHORITY),
+    ]);
+    if inventory.accepts_joins {
+        lines
+            .push("# A node with a certificate of this CA may join, or replace itself.".to_owned());
+        lines.push("accept-joins = true".to_owned());
+    }
+    lines.extend([
         "\n# Status, metrics and health checks, without TLS or a login.".to_owned(),
         line("admin", &inventory.endpoint(private, ADMIN_PORT)),
     ]);
     lines.join("\n") + "\n"
+}
+
+fn list_of_hosts(inventory: &Inventory) -> String {
+    let hosts = inventory.hosts.iter().map(|it| format!("{}={}", it.name, peer_url(inventory, it)));
+    line("initial-cluster", &hosts.collect::<Vec<_>>().join(","))
+}
+
+/// These settings with all present hosts in `initial-cluster`. Only `auto` allows that change: with
+/// `new`, the list determines the cluster's id.
+pub(super) fn with_current_list(inventory: &Inventory, settings: &str) -> Option<String> {
+    let is_auto = settings.lines().any(|it| it == line("initial-cluster-state", "auto"));
+    let old = settings.lines().find(|line| is_auto && line.starts_with("initial-cluster = "))?;
+    Some(settings.replacen(old, &list_of_hosts(inventory), 1))
 }
 
 fn line(setting: &str, value: &str) -> String {
@@ -83,7 +109,6 @@ pub(super) fn client_variables(inventory: &Inventory, operator: &Path) -> String
         quoted(&inventory.hosts.iter().map(of).collect::<Vec<_>>().join(","))
     };
     let path = |name: &str| quoted(&operator.join(name).display().to_string());
-    let s3 = inventory.hosts.first().map(|host| inventory.endpoint(&host.address, S3_PORT));
     format!(
         "# Makes quorate, etcdctl and psql connect as root. Also gives redis-cli its\n\
          # password and S3 clients their endpoint. quorate init rewrites this file.\n\
@@ -97,13 +122,26 @@ pub(super) fn client_variables(inventory: &Inventory, operator: &Path) -> String
          export PGUSER=root PGPASSWORD=\"$QUORATE_PASSWORD\"\n\
          export PGSSLMODE=verify-full PGSSLROOTCERT=\"$QUORATE_CACERT\"\n\
          export REDISCLI_AUTH=\"$QUORATE_PASSWORD\"\n\
-         export AWS_ENDPOINT_URL_S3={s3} AWS_CA_BUNDLE=\"$QUORATE_CACERT\"\n",
+         export AWS_CONFIG_FILE={aws_config}\n",
         password = path(PASSWORD),
         authority = path(AUTHORITY),
         endpoints = all(&|host| etcd_url(inventory, host)),
         hosts = all(&|host| host.address.clone()),
         port = inventory.port(POSTGRES_PORT),
-        s3 = quoted(&format!("https://{}", s3.unwrap_or_default())),
+        aws_config = path(AWS_CONFIG),
+    )
+}
+
+/// The endpoint for AWS's command line and SDKs. The archive does not read this file, whereas a
+/// variable would send backups and restores to the cluster itself.
+pub(super) fn aws_config(inventory: &Inventory, operator: &Path) -> String {
+    let s3 = inventory.hosts.first().map(|host| inventory.endpoint(&host.address, S3_PORT));
+    format!(
+        "# quorate init rewrites this file.\n\
+         [default]\nregion = us-east-1\nca_bundle = {}\nservices = quorate\n\n\
+         [services quorate]\ns3 =\n  endpoint_url = https://{}\n",
+        operator.join(AUTHORITY).display(),
+        s3.unwrap_or_default()
     )
 }
 
@@ -123,12 +161,15 @@ pub(super) fn next_steps(inventory: &Inventory, directory: &Path, new: &[Host]) 
     let is_new_cluster = new.iter().all(|host| host.is_founder);
     let mut lines = vec![match is_new_cluster {
         true => "Copy each folder to its host, and start the node there:".to_owned(),
+        false if inventory.accepts_joins => {
+            "Copy each folder to its host, and start the node there. It joins by itself:".to_owned()
+        }
         false => {
             format!("Add each host, copy its folder, and start it, one at a time:\n{variables}")
         }
     }];
     for host @ Host { name, address, .. } in new {
-        if !is_new_cluster {
+        if !is_new_cluster && !inventory.accepts_joins {
             let peer = quoted(&peer_url(inventory, host));
             lines.push(format!("  quorate member add {name} --peer {peer}"));
         }
@@ -142,7 +183,25 @@ pub(super) fn next_steps(inventory: &Inventory, directory: &Path, new: &[Host]) 
             "Keep {} safe: it has the CA's key and root's password.",
             path(OPERATOR)
         ));
+    } else if inventory.accepts_joins {
+        lines.push(LISTS_CHANGED.to_owned());
     }
+    lines.join("\n")
+}
+
+/// `known` are the hosts before the removal.
+pub(super) fn after_removal(inventory: &Inventory, directory: &Path, known: &[Host]) -> String {
+    let is_gone = |host: &&Host| inventory.hosts.iter().all(|left| left.name != host.name);
+    let mut lines = vec![
+        "These hosts are forgotten. Remove each node if that is still due, and delete its folder \
+         here and on its host, since its certificate stays valid until it expires:"
+            .to_owned(),
+    ];
+    for Host { name, .. } in known.iter().filter(is_gone) {
+        let folder = quoted(&directory.join(name).display().to_string());
+        lines.push(format!("  quorate member remove {name}; rm -r {folder}"));
+    }
+    lines.extend(inventory.accepts_joins.then(|| LISTS_CHANGED.to_owned()));
     lines.join("\n")
 }
 
