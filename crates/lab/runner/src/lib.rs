@@ -2,13 +2,14 @@
 //!
 //! A run is a list of [`Step`]s in a [`World`]: deliver this message, fire this timer, complete
 //! this sync, crash this node. The world carries steps out and shows what happens to the
-//! [`promises`]. It chooses nothing; four schedulers do:
+//! [`promises`]. It chooses nothing; five schedulers do:
 //!
 //! | Function | Chooses the next step |
 //! |---|---|
 //! | [`run`], [`measure`] | by drawn delays and processor queues |
 //! | [`attack`] | freely, and crashes nodes after votes and syncs |
 //! | [`replay`] | from a [`Script`] |
+//! | [`Director`] | by code that reacts to what the nodes report |
 //! | [`explore`] | in every order, within bounds |
 //!
 //! Invariant: the steps of any run, replayed as a script, repeat that run. [`shrink`] relies on it.
@@ -30,6 +31,7 @@ mod shrink;
 mod step;
 mod step_text;
 mod subject;
+mod traffic;
 pub mod workloads;
 mod world;
 
@@ -40,13 +42,15 @@ pub use plan::{Bug, Plan, PlanError};
 pub use promises::{Verdict, Violation};
 pub use protocol;
 pub use regions::{Regions, RegionsError};
+pub use schedulers::directed::{Cast, Director};
 pub use schedulers::exhaustive::{BOUND_MAX, Bounds, Ending, Exploration, ExploreError, explore};
-pub use schedulers::{Incident, Target, attack, replay, run};
+pub use schedulers::{Incident, Target, attack, replay, run, run_with};
 pub use script::{Script, ScriptError};
-pub use shrink::{shows_its_case, shrink};
+pub use shrink::{shows_its_case, shrink, shrink_while};
 pub use step::{Crash, Cut, Line, Selector, Step, Travel};
 pub use step_text::parse_duration;
 pub use subject::Subject;
+pub use traffic::{Distribution, Figures, Traffic};
 pub use world::{Detail, Impossible, World};
 
 /// A duration in the world's unit of time. It stops at a year, so that sums cannot overflow.

@@ -8,7 +8,7 @@ use protocol::{NodeId, Report};
 use crate::network::COMMON_KINDS;
 use crate::plan::unknown;
 use crate::promises::Call;
-use crate::{Impossible, Line, Plan, PlanError, Script, Step, Verdict};
+use crate::{Figures, Impossible, Line, Plan, PlanError, Script, Step, Verdict};
 
 /// A finished run.
 pub struct Outcome {
@@ -28,6 +28,8 @@ pub struct Outcome {
     pub reports: Vec<Reported>,
     /// The kinds of messages that were delivered.
     pub kinds: BTreeSet<String>,
+    /// The messages that servers sent each other.
+    pub(crate) messages: u64,
     /// From [`Detail::Hashes`](crate::Detail) on: a hash of all that had happened after the starts,
     /// and after each step.
     pub hashes: Vec<u64>,
@@ -86,6 +88,12 @@ impl Outcome {
     #[must_use]
     pub fn answers(&self) -> usize {
         self.history.iter().filter(|call| call.answer().is_some()).count()
+    }
+
+    /// The messages per operation, and the latencies.
+    #[must_use]
+    pub fn figures(&self) -> Figures {
+        Figures::of(&self.history, self.messages)
     }
 
     /// How often nodes reported each [`Report::Count`].

@@ -5,6 +5,7 @@
 
 mod agreement;
 mod availability;
+mod course;
 mod echo;
 mod linearizability;
 mod membership;
@@ -40,7 +41,13 @@ pub struct Promise {
 
 /// Every promise but [`PROGRESS`] and [`NO_PANIC`].
 fn all() -> impl Iterator<Item = &'static Promise> {
-    let families = [PROMISES, availability::PROMISES, transactions::PROMISES, membership::PROMISES];
+    let families = [
+        PROMISES,
+        availability::PROMISES,
+        transactions::PROMISES,
+        membership::PROMISES,
+        course::PROMISES,
+    ];
     families.into_iter().flatten()
 }
 

@@ -22,11 +22,17 @@ const REPOINT_LENGTH_MAX: usize = 60;
 /// A shorter script that breaks the same promise. A run that broke none stays as it is.
 #[must_use]
 pub fn shrink(subject: &Subject, outcome: &Outcome) -> Script {
+    shrink_while(subject, outcome, &|| true)
+}
+
+/// The same, but it returns the shortest script so far once `has_time` is false.
+#[must_use]
+pub fn shrink_while(subject: &Subject, outcome: &Outcome, has_time: &dyn Fn() -> bool) -> Script {
     let script = outcome.script();
     let Some(violation) = outcome.verdict.violation() else { return script };
     let keeps_case = shows_its_case(subject, &script);
     let (plan, promise, best) = (script.plan, violation.promise, script.lines);
-    let mut shrinker = Shrinker { subject, plan, promise, keeps_case, best, spent: 0 };
+    let mut shrinker = Shrinker { subject, plan, promise, keeps_case, best, spent: 0, has_time };
     if promise != PROGRESS {
         // A safety bug that showed while healing needs only a few steps of that phase.
         shrinker.best = shrinker.replay(&outcome.steps).unwrap_or(shrinker.best.clone());
@@ -67,11 +73,15 @@ struct Shrinker<'a> {
     best: Vec<Line>,
     /// The steps replayed so far.
     spent: usize,
+    has_time: &'a dyn Fn() -> bool,
 }
 
 impl Shrinker<'_> {
     /// What happens under these lines, if it breaks the promise.
     fn replay(&mut self, lines: &[Line]) -> Option<Vec<Line>> {
+        if !(self.has_time)() {
+            self.spent = SHRINK_STEPS_MAX;
+        }
         if self.spent >= SHRINK_STEPS_MAX {
             return None;
         }

@@ -4,6 +4,7 @@
 //! clients ask (`schedulers`).
 
 mod availability;
+mod course;
 mod echo;
 mod kafka;
 mod lin_kv;
@@ -26,8 +27,13 @@ pub struct Workload {
 }
 
 fn all() -> impl Iterator<Item = &'static Workload> {
-    let families =
-        [WORKLOADS, availability::WORKLOADS, transactions::WORKLOADS, membership::WORKLOADS];
+    let families = [
+        WORKLOADS,
+        availability::WORKLOADS,
+        transactions::WORKLOADS,
+        membership::WORKLOADS,
+        course::WORKLOADS,
+    ];
     families.into_iter().flatten()
 }
 

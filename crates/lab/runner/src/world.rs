@@ -42,7 +42,7 @@ pub struct World {
     pub(crate) judge: Judge,
     /// What a scheduler has yet to hear of, while one listens.
     pub(crate) announced: Option<Vec<SchedulerEvent>>,
-    pub(crate) traffic: Traffic,
+    pub(crate) traffic: Work,
     /// The node that last reported that it leads.
     pub(crate) leader: Option<NodeId>,
     pub(crate) healed_after: Option<usize>,
@@ -111,7 +111,7 @@ pub(crate) enum SchedulerEvent {
 
 /// The work of the servers so far.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Traffic {
+pub(crate) struct Work {
     /// Messages that one server sent to another.
     pub(crate) messages: u64,
     pub(crate) syncs: u64,
@@ -133,7 +133,7 @@ impl World {
             network: Network::default(),
             judge: Judge::new(&plan.promises())?,
             announced: None,
-            traffic: Traffic { by_server: vec![0; plan.nodes as usize], ..Traffic::default() },
+            traffic: Work { by_server: vec![0; plan.nodes as usize], ..Work::default() },
             leader: None,
             healed_after: None,
             reports: Vec::new(),
@@ -201,6 +201,7 @@ impl World {
             skipped: Vec::new(),
             reports: self.reports,
             kinds: self.kinds,
+            messages: self.traffic.messages,
             hashes: self.hashes,
         }
     }

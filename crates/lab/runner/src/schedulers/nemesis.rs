@@ -10,7 +10,9 @@ use super::timed::Due;
 use super::{Conditions, Load, Pace, Timed, withholding};
 use crate::limits::ANSWERS_MIN;
 use crate::workloads::Shape;
-use crate::{Crash, Cut, Detail, Outcome, Plan, PlanError, Step, Subject, Verdict, World, nanos};
+use crate::{
+    Crash, Cut, Detail, Outcome, Plan, PlanError, Step, Subject, Traffic, Verdict, World, nanos,
+};
 
 /// The length of a run before healing, in the protocol's timeouts.
 const FAULTY_TIMEOUTS: u64 = 20;
@@ -80,14 +82,26 @@ pub enum Target {
 
 /// Runs a plan in time: load and faults, then healing.
 pub fn run(subject: &Subject, plan: &Plan, detail: Detail) -> Result<Outcome, PlanError> {
+    run_with(subject, plan, Traffic::default(), detail)
+}
+
+/// The same, with this latency and rate until healing.
+pub fn run_with(
+    subject: &Subject,
+    plan: &Plan,
+    traffic: Traffic,
+    detail: Detail,
+) -> Result<Outcome, PlanError> {
     let mut world = World::new(subject, plan, detail)?;
     let mut random = Seed(plan.seed).stream("nemesis", 0);
     let faults = plan.drawn_faults();
     let timeout = nanos(plan.timing.timeout);
     let pause = timeout / random.pick(&[4, 8, 16]);
     let pace = Pace::Closed { clients: random.pick(&[2, 3, 4, 5]), pause };
+    let pace = traffic.rate.map_or(pace, |rate| Pace::Open { rate });
     let load = Load::new(plan, Shape::default(), pace);
-    let mut timed = Timed::new(&mut world, draw_conditions(&faults, &mut random), load, 0);
+    let conditions = Conditions { traffic, ..draw_conditions(&faults, &mut random) };
+    let mut timed = Timed::new(&mut world, conditions, load, 0);
 
     let lasting: Vec<Fault> = faults.into_iter().filter(|it| *it >= Fault::Partition).collect();
     let mean_gap = timeout / 2 * random.pick(&[1, 2, 4]);

@@ -13,7 +13,7 @@ use super::load::{ClientEvent, Load};
 use super::nemesis::Incident;
 use crate::network::{Content, Link, Ticket};
 use crate::world::{Copies, SchedulerEvent};
-use crate::{Impossible, Regions, Selector, Step, World, nanos};
+use crate::{Impossible, Regions, Selector, Step, Traffic, World, nanos};
 
 /// The most inputs in one batch.
 const BATCH_INPUTS_MAX: usize = 64;
@@ -25,6 +25,8 @@ const RECONNECT_INTERVAL: u64 = 50 * MILLISECOND;
 #[derive(Clone, Debug)]
 pub(crate) struct Conditions {
     pub(crate) regions: Regions,
+    /// Its latency is added between servers.
+    pub(crate) traffic: Traffic,
     /// The mean of the random time that is added to each message's way.
     pub(crate) jitter: u64,
     /// What it costs to take one input, or to send one message.
@@ -42,6 +44,7 @@ impl Default for Conditions {
         let (regions, jitter, processor) = (Regions::local(), 50 * MICROSECOND, 20 * MICROSECOND);
         Conditions {
             regions,
+            traffic: Traffic::default(),
             jitter,
             processor,
             sync: MILLISECOND,
@@ -206,6 +209,9 @@ impl<'w> Timed<'w> {
         let timeout = nanos(self.world.plan.timing.timeout);
         let way = self.conditions.regions.one_way(link.from, link.to, self.world.plan.nodes);
         let mut at = self.world.now().after(way + self.random.exponential(self.conditions.jitter));
+        if link.joins_servers() {
+            at = at.after(nanos(self.conditions.traffic.draw_latency(&mut self.random)));
+        }
         if self.random.chance(self.conditions.delay) {
             at = at.after(self.random.below(3 * timeout));
         }

@@ -27,7 +27,9 @@ impl World {
 
     pub(super) fn panicked(&mut self, node: NodeId, panic: &Panic) {
         self.machine_mut(node).process = None;
-        let sentence = format!("{node} panicked: {}", panic.0);
+        let names_node = panic.0.starts_with(&format!("{node} "));
+        let sentence =
+            if names_node { panic.0.clone() } else { format!("{node} panicked: {}", panic.0) };
         let violation = Violation { promise: NO_PANIC, sentence, witnesses: vec![node] };
         self.judge.stop(Verdict::Broken(violation));
     }
