@@ -1,5 +1,5 @@
 //! The lab's step of the gate, and its deep suite: sweeps, known bugs, the viewer in a browser, a
-//! crate of one's own, the installation from git, and served protocols under `quorate chaos`.
+//! crate of one's own, the course, the installation from git, and served protocols under `quorate chaos`.
 
 use std::path::Path;
 use std::process::Command;
@@ -14,6 +14,7 @@ pub(super) const DEEP: &[Step] = &[
     ("cases", cases),
     ("viewer", viewer),
     ("stepped", stepped),
+    ("course", course),
     ("new", new_crate),
     ("install", install),
     ("build", deep::build),
@@ -117,6 +118,21 @@ fn stepped(context: &Context, tally: &mut Tally) {
             run_to_end(run.arg(context.lab()).args(["--", "node", protocol]))
         });
     }
+}
+
+fn course(context: &Context, tally: &mut Tally) {
+    tally.check("each solution passes its stages, and each planted mistake fails", || {
+        build_release(context)?;
+        let mistakes = context.root.join("crates/lab/lab/course/python/mistakes.py");
+        run_to_end(Command::new("python3").arg(mistakes).arg(context.lab()))
+    });
+    tally.check("a skeleton in Go builds, and is asked for its first handler", || {
+        ensure_installed("go", "golang-go")?;
+        output(&mut lab(context, "course new counter --language go")?)?;
+        let mut check = Command::new(context.lab());
+        check.args(["course", "check", "counter", "--no-shrink"]);
+        says(check.current_dir(context.target.join("ci/lab")), "is not written yet")
+    });
 }
 
 fn new_crate(context: &Context, tally: &mut Tally) {

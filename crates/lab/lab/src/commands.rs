@@ -15,7 +15,7 @@ use clap::{Parser, Subcommand};
 use crate::failure::{Failure, Status};
 use crate::maelstrom::node_command::NodeCommand;
 use crate::protocols::Protocols;
-use crate::{new_crate, serve};
+use crate::{course, new_crate, serve};
 
 /// Run, break, explore, measure and serve distributed protocols
 #[derive(Parser)]
@@ -30,6 +30,8 @@ const EXIT_CODES: &str = "Exit code 0: every guarantee held. 1: a guarantee was 
 
 #[derive(Subcommand)]
 pub(crate) enum Command {
+    /// Build Raft, a sharded store, MapReduce and more yourself, in stages that the lab checks
+    Course(course::CourseOptions),
     /// List the protocols and their cases (known bugs)
     List,
     /// Show a protocol's source, guarantees, parameters and cases
@@ -61,6 +63,7 @@ pub(crate) enum Command {
 impl Command {
     pub(crate) fn run(self, protocols: &Protocols) -> Result<Status, Failure> {
         match self {
+            Command::Course(options) => options.run(protocols),
             Command::List => Ok(list::list(protocols)),
             Command::Show(command) => command.run(protocols),
             Command::Run(command) => command.run(protocols),

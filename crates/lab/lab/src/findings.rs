@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
 use runner::promises::NO_PANIC;
 use runner::{Detail, Outcome, Script, Subject};
@@ -10,22 +11,32 @@ use crate::failure::Failure;
 use crate::panics;
 use crate::table::{counted, grouped};
 
-/// Shrinks a broken run, says what broke, and writes `STEM.run` and `STEM.html`. `origin` says
-/// where the run came from, such as `seed 7`.
+/// A program's steps take a hundred times as long as those of a protocol in Rust.
+const SHRINK_TIME: Duration = Duration::from_secs(20);
+
+/// Says what broke and saves the run at once. Then it shrinks the run, and writes `STEM.run` and
+/// `STEM.html`. `origin` says where the run came from, such as `seed 7`.
 pub(crate) fn report(
     subject: &Subject,
     outcome: &Outcome,
     origin: &str,
     stem: &Path,
 ) -> Result<(), Failure> {
-    let script = runner::shrink(subject, outcome);
+    let whole = with_extension(stem, "run");
+    write(&whole, &commented(&outcome.script(), outcome))?;
+    let (file, limit) = (whole.display(), SHRINK_TIME.as_secs());
+    say!("{}\nsaved the whole run as {file}; shrinking it for at most {limit} s", outcome.verdict);
+    let give_up = Instant::now() + SHRINK_TIME;
+    let script = runner::shrink_while(subject, outcome, &|| Instant::now() < give_up);
     let shrunk = runner::replay(subject, &script, Detail::Trace)?;
     if shrunk.verdict.violation().is_none() {
-        say!("{}\n{origin}; a replay of its steps did not break the promise", outcome.verdict);
+        say!("{origin}; a replay of its steps did not break the promise");
         say!("{NOT_DETERMINISTIC}");
         return Ok(());
     }
-    say!("{}", shrunk.verdict);
+    if shrunk.verdict != outcome.verdict {
+        say!("{}", shrunk.verdict);
+    }
     if let Some(place) = panics::last_place().filter(|_| shrunk.verdict.breaks(NO_PANIC)) {
         say!("at {place}");
     }
@@ -40,8 +51,7 @@ pub(crate) const NOT_DETERMINISTIC: &str = "The protocol is not deterministic. D
 
 /// Writes a script to `STEM.run`, and the page of its traced run to `STEM.html`.
 pub(crate) fn save(script: &str, traced: Outcome, stem: &Path) -> Result<(), Failure> {
-    let with = |extension| PathBuf::from(format!("{}.{extension}", stem.display()));
-    let (run, html) = (with("run"), with("html"));
+    let (run, html) = (with_extension(stem, "run"), with_extension(stem, "html"));
     write(&run, script)?;
     let program = crate::maelstrom::program_words();
     write_page(traced, &html, &format!("quorate lab replay {}{program}", run.display()))?;
@@ -71,6 +81,10 @@ pub(crate) fn summary(outcome: &Outcome) -> String {
     let all: Vec<_> =
         [counted(outcome.answers(), "operations")].into_iter().chain(counts).collect();
     all.join(", ")
+}
+
+pub(crate) fn with_extension(stem: &Path, extension: &str) -> PathBuf {
+    PathBuf::from(format!("{}.{extension}", stem.display()))
 }
 
 fn commented(script: &Script, outcome: &Outcome) -> String {

@@ -12,6 +12,7 @@ macro_rules! say {
 }
 
 mod commands;
+mod course;
 mod failure;
 mod findings;
 mod maelstrom;

@@ -11,10 +11,13 @@ mod process;
 mod program_cluster;
 mod real_time;
 mod recording;
+mod replayed_program;
 mod services;
 mod step_protocol;
 mod stepped_program;
+pub(crate) mod topology;
 
+use std::cell::RefCell;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
@@ -26,11 +29,13 @@ use runner::promises::{Judge, PROGRESS};
 use runner::{Plan, PlanError, Script, Subject, Verdict};
 
 use crate::commands::run::Run;
+use crate::course::stages::{self, Stage};
 use crate::failure::{Failure, Status};
 use crate::findings;
 use crate::protocols::{Loaded, Protocols, read_text};
 use crate::table::counted;
 use process::Program;
+use replayed_program::ReplayedProgram;
 use step_protocol::Description;
 use stepped_program::SteppedProgram;
 
@@ -57,6 +62,11 @@ const NODES_MAX: u32 = 100;
 /// The time for load and faults in real time, unless the user names another.
 const USUAL_DURATION: Duration = Duration::from_secs(24);
 
+thread_local! {
+    /// The words for a program that the course has found, and the command line does not name.
+    static STAGE_PROGRAM: RefCell<Option<String>> = const { RefCell::new(None) };
+}
+
 /// A program in place of a protocol.
 #[derive(Args)]
 pub(crate) struct ProgramOptions {
@@ -66,6 +76,9 @@ pub(crate) struct ProgramOptions {
     /// Check this in place of the workload's usual guarantee, such as snapshot-isolation
     #[arg(long, requires = "bin")]
     promise: Option<String>,
+    /// Use the workload, the faults and the guarantees of this stage of the course
+    #[arg(long, requires = "bin", conflicts_with = "promise")]
+    stage: Option<String>,
     /// The program's arguments
     #[arg(last = true, requires = "bin")]
     arguments: Vec<OsString>,
@@ -78,11 +91,42 @@ struct Examined {
     description: Option<Description>,
     /// The user's choice.
     promise: Option<&'static str>,
+    stage: Option<&'static Stage>,
 }
 
 impl ProgramOptions {
     /// A protocol must conflict with each: clap waives `requires` if `--bin` cannot be given.
-    pub(crate) const NAMES: [&str; 3] = ["bin", "promise", "arguments"];
+    pub(crate) const NAMES: [&str; 4] = ["bin", "promise", "stage", "arguments"];
+
+    /// The program of a stage of the course. Commands that repeat a run name it from now on.
+    pub(crate) fn of_stage(
+        stage: &Stage,
+        bin: PathBuf,
+        arguments: Vec<OsString>,
+    ) -> ProgramOptions {
+        let words = arguments.iter().map(|word| format!(" {}", word.display()));
+        let words: String = words.collect();
+        let dashes = if words.is_empty() { "" } else { " --" };
+        STAGE_PROGRAM.set(Some(format!(" --bin {}{dashes}{words}", bin.display())));
+        ProgramOptions {
+            bin: Some(bin),
+            promise: None,
+            stage: Some(stage.name().to_owned()),
+            arguments,
+        }
+    }
+
+    /// The stepped program, whose nodes can be copied.
+    pub(crate) fn explorable(&self, workload: Option<&str>) -> Result<Option<Subject>, Failure> {
+        let Some(examined) = self.examine()? else { return Ok(None) };
+        let (about, program) = (examined.subject(workload)?.about, examined.program);
+        Ok(Some(Subject {
+            about,
+            start: Rc::new(move |start, effects| {
+                Box::new(ReplayedProgram::start(&program, start, effects))
+            }),
+        }))
+    }
 
     /// The stepped program, or else the protocol of this name.
     pub(crate) fn subject(
@@ -99,11 +143,13 @@ impl ProgramOptions {
 
     /// Reads a `.run` file of the stepped program, or else of the protocol that it names.
     pub(crate) fn load(&self, protocols: &Protocols, path: &Path) -> Result<Loaded, Failure> {
-        let Some(examined) = self.examine()? else { return protocols.load(path) };
+        let Some(mut examined) = self.examine()? else { return protocols.load(path) };
         let text = read_text(path)?;
+        let of_course = Script::protocol_of(&text).ok().and_then(stages::of_protocol);
+        examined.stage = examined.stage.or(of_course);
         let parse = |about| Script::parse(&text, about).map_err(|why| Failure::input(path, why));
-        // The promises follow from the workload that the file names.
-        let workload = parse(examined.about(Some(WORKLOADS[0].0))?)?.plan.workload;
+        // The promises follow from the workload that the file names. Broadcast has most parameters.
+        let workload = parse(examined.about(Some(BROADCAST))?)?.plan.workload;
         let subject = examined.subject(Some(&workload))?;
         Ok(Loaded { script: parse(subject.about)?, subject })
     }
@@ -118,7 +164,8 @@ impl ProgramOptions {
         // Nothing is there if the program did not start.
         let _ = std::fs::remove_dir_all(directory);
         let description = description.map_err(|complaint| Failure::input(path, complaint))?;
-        Ok(Some(Examined { program, description, promise }))
+        let stage = self.stage.as_deref().map(stages::find).transpose()?;
+        Ok(Some(Examined { program, description, promise, stage }))
     }
 }
 
@@ -157,9 +204,9 @@ pub(crate) fn run(options: &Run) -> Result<Status, Failure> {
 fn run_in_real_time(program: &Program, plan: &Plan, options: &Run) -> Result<Status, Failure> {
     let (duration, directory) = (options.duration.unwrap_or(USUAL_DURATION), scratch());
     say!("{} nodes run {} in real time for {duration:?}", plan.nodes, plan.workload);
-    let real_time::Finished { verdict, operations, answers, mut trace } =
-        real_time::run(program, plan, duration, &directory)?;
-    say!("{}, {answers} answered\n{verdict}", counted(operations, "operations"));
+    let real_time::Finished { verdict, operations, answers, figures, mut trace } =
+        real_time::run(program, plan, (duration, options.traffic.traffic()), &directory)?;
+    say!("{}, {answers} answered\n{figures}\n{verdict}", counted(operations, "operations"));
     let mut page = options.html.clone();
     if let Verdict::Broken(violation) = &verdict {
         trace.violation = Some(viewer::Violation {
@@ -185,6 +232,9 @@ fn run_in_real_time(program: &Program, plan: &Plan, options: &Run) -> Result<Sta
 
 impl Examined {
     fn about(&self, workload: Option<&str>) -> Result<&'static About, Failure> {
+        if let Some(stage) = self.stage {
+            return Ok(&stage.about);
+        }
         let usual = Description::default();
         let description = self.description.as_ref().unwrap_or(&usual);
         let known = WORKLOADS.map(|(name, _)| name);
@@ -201,8 +251,14 @@ impl Examined {
             clients: Clients::AtMostOnce,
             ..About::REGISTER
         })?;
-        let Some(promise) = self.promise else { return Ok(about) };
-        Ok(Box::leak(Box::new(About { promises: vec![promise, PROGRESS].leak(), ..*about })))
+        let mut about = *about;
+        if let Some(promise) = self.promise {
+            about.promises = vec![promise, PROGRESS].leak();
+        }
+        if name == BROADCAST && about.parameter(topology::PARAMETER.name).is_none() {
+            about.parameters = [about.parameters, &[topology::PARAMETER]].concat().leak();
+        }
+        Ok(Box::leak(Box::new(about)))
     }
 
     fn subject(&self, workload: Option<&str>) -> Result<Subject, Failure> {
@@ -229,6 +285,9 @@ impl Examined {
 
 /// The words of this command line that name the program, for a command that repeats a run.
 pub(crate) fn program_words() -> String {
+    if let Some(words) = STAGE_PROGRAM.with_borrow(Clone::clone) {
+        return words;
+    }
     let mut words = std::env::args_os().map(|word| word.display().to_string());
     let mut kept = Vec::new();
     while let Some(word) = words.next() {

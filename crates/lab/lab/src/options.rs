@@ -2,26 +2,49 @@
 
 use std::ops::Range;
 use std::str::FromStr;
+use std::time::Duration;
 
 use clap::Args;
 use protocol::{About, Fault, SyntaxError};
-use runner::{Plan, PlanError};
+use runner::{Distribution, Plan, PlanError, Traffic};
 
 /// The settings of a protocol.
 #[derive(Args, Clone, Debug, Default)]
 pub(crate) struct PlanOptions {
     /// The number of servers [default: the protocol's]
-    #[arg(long)]
+    #[arg(long, alias = "node-count")]
     pub(crate) nodes: Option<u32>,
     /// Set a parameter that `show` lists; may be repeated
     #[arg(long, value_name = "NAME=VALUE")]
     pub(crate) set: Vec<Setting>,
     /// What clients do [default: the protocol's first workload]
-    #[arg(long)]
+    #[arg(long, short)]
     pub(crate) workload: Option<String>,
     /// Switch on a case that `show` lists
     #[arg(long)]
     pub(crate) case: Option<String>,
+}
+
+/// The network and the load, with Maelstrom's names.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct TrafficOptions {
+    /// The mean time of a message between two servers, in milliseconds
+    #[arg(long, value_name = "MS", default_value_t = 0)]
+    #[arg(value_parser = clap::value_parser!(u64).range(..=10_000))]
+    latency: u64,
+    /// How latencies vary: constant, uniform or exponential
+    #[arg(long, value_name = "NAME", default_value = "constant")]
+    latency_dist: Distribution,
+    /// Operations per second, of all clients together [default: each pauses between its calls]
+    #[arg(long, value_parser = clap::value_parser!(u64).range(1..=10_000))]
+    rate: Option<u64>,
+}
+
+impl TrafficOptions {
+    pub(crate) fn traffic(&self) -> Traffic {
+        let latency = Duration::from_millis(self.latency);
+        Traffic { latency, distribution: self.latency_dist, rate: self.rate }
+    }
 }
 
 /// `NAME=VALUE`.

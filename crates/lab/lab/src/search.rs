@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use runner::{Detail, Outcome, Plan, PlanError, Subject};
+use runner::{Detail, Outcome, Plan, PlanError, Subject, Traffic};
 
 use crate::findings::NOT_DETERMINISTIC;
 
@@ -55,8 +55,12 @@ pub(crate) fn search(
 }
 
 /// Runs a plan a second time. If the runs differ, it says where and returns false.
-pub(crate) fn repeats(subject: &Subject, first: &Outcome) -> Result<bool, PlanError> {
-    let second = runner::run(subject, &first.plan, Detail::Hashes)?;
+pub(crate) fn repeats(
+    subject: &Subject,
+    first: &Outcome,
+    traffic: Traffic,
+) -> Result<bool, PlanError> {
+    let second = runner::run_with(subject, &first.plan, traffic, Detail::Hashes)?;
     let Some(number) = first.first_difference(&second) else { return Ok(true) };
     let place = match number.checked_sub(1).and_then(|index| first.steps.get(index)) {
         Some(line) => format!("in step {number}, `{}`", line.step),

@@ -13,6 +13,7 @@ use runner::{Experiment, Plan, PlanError, Regions, Subject, parse_duration};
 
 use crate::failure::{Failure, Status};
 use crate::findings;
+use crate::maelstrom::ProgramOptions;
 use crate::options::{PlanOptions, Seeds, Setting};
 use crate::plot;
 use crate::protocols::{Protocols, read_text};
@@ -60,6 +61,8 @@ pub(crate) struct Compare {
     /// Draw latencies and the outage, or the effect of contention
     #[arg(long, value_name = "FILE.svg")]
     plot: Option<PathBuf>,
+    #[command(flatten)]
+    program: ProgramOptions,
 }
 
 #[derive(Clone, Copy)]
@@ -120,25 +123,34 @@ impl Compare {
         runner::workloads::find(workload)?;
         let offers = |about: &&About| about.workloads.contains(&workload);
         let mut labels = self.protocols.clone();
-        if labels.is_empty() {
+        if labels.is_empty() && self.program.bin.is_none() {
             let all = protocols.all().iter().map(|implementation| implementation.about);
             let fits = |about: &&About| self.nodes.is_none_or(|nodes| nodes >= about.fewest_nodes);
             labels.extend(all.filter(offers).filter(fits).map(|about| about.name.to_owned()));
         }
-        if labels.is_empty() {
+        if labels.is_empty() && self.program.bin.is_none() {
             return Err(SyntaxError::new("a workload that a protocol offers", workload).into());
         }
-        labels.into_iter().map(|label| Ok(self.contender(protocols, label, workload)?)).collect()
+        let mut contenders = Vec::new();
+        for label in labels {
+            let name = label.split(':').next().unwrap_or_default();
+            let subject = protocols.find(name)?.into();
+            contenders.push(self.contender(subject, label, workload)?);
+        }
+        if self.program.bin.is_some() {
+            let subject = self.program.subject(protocols, None, Some(workload))?;
+            contenders.push(self.contender(subject, "yours".to_owned(), workload)?);
+        }
+        Ok(contenders)
     }
 
     fn contender(
         &self,
-        protocols: &Protocols,
+        subject: Subject,
         label: String,
         workload: &str,
     ) -> Result<Contender, PlanError> {
         let (name, settings) = label.split_once(':').unwrap_or((&label, ""));
-        let subject = Subject::from(protocols.find(name)?);
         if !subject.about.workloads.contains(&workload) {
             let expected = format!("a protocol that offers the workload {workload}");
             return Err(SyntaxError::new(expected, name).into());

@@ -4,10 +4,11 @@ use std::path::PathBuf;
 
 use clap::Args;
 use protocol::Operation;
-use runner::{Bounds, Ending, Subject};
+use runner::{Bounds, Ending, ExploreError, Subject};
 
 use crate::failure::{Failure, Status};
 use crate::findings;
+use crate::maelstrom::ProgramOptions;
 use crate::options::PlanOptions;
 use crate::protocols::Protocols;
 use crate::table::counted;
@@ -15,7 +16,8 @@ use crate::table::counted;
 #[derive(Args)]
 pub(crate) struct Explore {
     /// A protocol whose nodes can be copied, such as paxos
-    protocol: String,
+    #[arg(required_unless_present = "bin", conflicts_with_all = ProgramOptions::NAMES)]
+    protocol: Option<String>,
     #[command(flatten)]
     plan: PlanOptions,
     /// The maximum number of requests and timeouts in a run; in Paxos each begins a ballot
@@ -35,16 +37,28 @@ pub(crate) struct Explore {
     /// Directory for a failing run and its diagram [default: the current directory]
     #[arg(long, value_name = "DIRECTORY")]
     out: Option<PathBuf>,
+    #[command(flatten)]
+    program: ProgramOptions,
 }
 
 impl Explore {
     pub(super) fn run(self, protocols: &Protocols) -> Result<Status, Failure> {
-        let subject = Subject::from(protocols.find(&self.protocol)?);
+        let subject = match self.program.explorable(self.plan.workload.as_deref())? {
+            Some(program) => program,
+            None => Subject::from(protocols.find(self.protocol.as_deref().unwrap_or_default())?),
+        };
         let plan = self.plan.plan(subject.about)?;
         let (ballots, crashes, states) = (self.ballots, self.crashes, self.states as usize);
         let bounds = Bounds { ballots, crashes, operations: self.calls, states };
         let exploration = runner::explore(&subject, &plan, &bounds).map_err(|error| {
-            Failure::input(format!("cannot explore {}", self.protocol).as_ref(), error)
+            let name = subject.about.name;
+            match (&error, &self.program.bin) {
+                (ExploreError::NotExplorable, Some(_)) => Failure::Usage(format!(
+                    "cannot explore {name}: if init has \"explores\": true, each step must send \
+                     `lab` a `fingerprint` with the node's whole `state`"
+                )),
+                _ => Failure::input(format!("cannot explore {name}").as_ref(), error),
+            }
         })?;
         let states = counted(exploration.states, "states");
         match exploration.ending {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 use runner::limits::ANSWERS_MIN;
-use runner::{Detail, Plan};
+use runner::{Detail, Plan, Traffic};
 
 use crate::failure::{Failure, Status};
 use crate::findings;
@@ -53,7 +53,7 @@ impl Hunt {
         let mut plan = Plan { faults, seed: self.seed, ..self.plan.plan(subject.about)? };
         plan.set_twins(self.twins.unwrap_or(plan.twins))?;
         let first = runner::run(&subject, &plan.with_seed(self.seed), Detail::Hashes)?;
-        if !search::repeats(&subject, &first)? {
+        if !search::repeats(&subject, &first, Traffic::default())? {
             return Ok(Status::Failed);
         }
         let bounds =

@@ -6,11 +6,13 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
-use runner::{Detail, Outcome, Plan, Subject, Verdict};
+use runner::{Detail, Outcome, Plan, Subject, Traffic, Verdict};
 
 use crate::failure::{Failure, Status};
-use crate::maelstrom::{self, ProgramOptions};
-use crate::options::{FAULTS_HELP, Faults, PlanOptions, Seeds, TWINS_HELP};
+use crate::maelstrom::{self, ProgramOptions, topology};
+use crate::options::{
+    FAULTS_HELP, Faults, PlanOptions, Seeds, Setting, TWINS_HELP, TrafficOptions,
+};
 use crate::protocols::Protocols;
 use crate::table::counted;
 use crate::{findings, search};
@@ -50,16 +52,30 @@ pub(crate) struct Run {
     #[arg(long, value_name = "DIRECTORY")]
     pub(crate) out: Option<PathBuf>,
     /// How long a program that is not stepped gets load and faults [default: 24s]
-    #[arg(long = "for", value_name = "TIME", requires = "bin")]
-    #[arg(value_parser = runner::parse_duration)]
+    #[arg(long = "for", alias = "time-limit", value_name = "TIME", requires = "bin")]
+    #[arg(value_parser = parse_time)]
     pub(crate) duration: Option<Duration>,
+    #[command(flatten)]
+    pub(crate) traffic: TrafficOptions,
+    /// The neighbours that the nodes of a broadcast program are told [default: grid]
+    #[arg(long, requires = "bin", conflicts_with_all = ["protocol", "all"])]
+    #[arg(value_parser = topology::TOPOLOGIES)]
+    topology: Option<String>,
     #[command(flatten)]
     pub(crate) program: ProgramOptions,
 }
 
+/// A bare number is in seconds, as in Maelstrom.
+fn parse_time(text: &str) -> Result<Duration, protocol::SyntaxError> {
+    runner::parse_duration(text)
+        .or_else(|error| runner::parse_duration(&format!("{text}s")).or(Err(error)))
+}
+
 impl Run {
-    pub(super) fn run(self, protocols: &Protocols) -> Result<Status, Failure> {
+    pub(super) fn run(mut self, protocols: &Protocols) -> Result<Status, Failure> {
         if self.program.bin.is_some() {
+            let name = topology::PARAMETER.name.to_owned();
+            self.plan.set.extend(self.topology.take().map(|value| Setting { name, value }));
             return maelstrom::run(&self);
         }
         let mut status = Status::Held;
@@ -86,12 +102,16 @@ impl Run {
 
     fn one(&self, subject: &Subject, plan: &Plan) -> Result<Status, Failure> {
         let detail = if self.html.is_some() { Detail::Trace } else { Detail::Hashes };
-        let outcome = runner::run(subject, plan, detail)?;
-        if !search::repeats(subject, &outcome)? {
+        let traffic = self.traffic.traffic();
+        let outcome = runner::run_with(subject, plan, traffic, detail)?;
+        if !search::repeats(subject, &outcome, traffic)? {
             return Ok(Status::Failed);
         }
         let hash = outcome.hashes.last().copied().unwrap_or_default();
         say!("{}; hash {hash:016x}", findings::summary(&outcome));
+        if self.program.bin.is_some() || traffic != Traffic::default() {
+            say!("{}", outcome.figures());
+        }
         let status = self.conclude(subject, &outcome)?;
         if let Some(path) = &self.save {
             findings::write(path, &outcome.script().to_string())?;
@@ -114,8 +134,9 @@ impl Run {
         let (mut answers, mut verdict) = (0, Verdict::Held(Vec::new()));
         for seed in seeds.clone() {
             let detail = if seed == seeds.start { Detail::Hashes } else { Detail::Steps };
-            let outcome = runner::run(subject, &plan.with_seed(seed), detail)?;
-            if seed == seeds.start && !search::repeats(subject, &outcome)? {
+            let traffic = self.traffic.traffic();
+            let outcome = runner::run_with(subject, &plan.with_seed(seed), traffic, detail)?;
+            if seed == seeds.start && !search::repeats(subject, &outcome, traffic)? {
                 return Ok(Status::Failed);
             }
             if Status::from(&outcome.verdict) == Status::Failed {

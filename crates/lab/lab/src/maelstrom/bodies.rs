@@ -1,7 +1,7 @@
 //! Operations and replies as the bodies of Maelstrom's messages (its `doc/workloads.md`).
 //!
 //! A reply is read by its fields, not by its type, so that any node can answer without knowing the
-//! request. Beyond Maelstrom: `delete`, and the field `redirect` of error 11.
+//! request. Beyond Maelstrom: `delete`, the operations of the course, and the field `redirect` of error 11.
 //!
 //! Maelstrom's transactions have numbers as keys, and programs rely on that. A key of a
 //! transaction therefore travels as the number that its bytes spell: `x` as 120.
@@ -25,6 +25,7 @@ pub(super) fn of_operation(operation: &Operation) -> Option<Json> {
         Operation::Generate => json!({"type": "generate"}),
         Operation::Broadcast(message) => json!({"type": "broadcast", "message": message}),
         Operation::Add(element) => json!({"type": "add", "element": element}),
+        Operation::Remove(element) => json!({"type": "remove", "element": element}),
         Operation::Increment(delta) => json!({"type": "add", "delta": delta}),
         Operation::ReadAll => json!({"type": "read"}),
         Operation::Transaction(accesses) => json!({"type": "txn", "txn": of_accesses(accesses)}),
@@ -34,7 +35,15 @@ pub(super) fn of_operation(operation: &Operation) -> Option<Json> {
             json!({"type": "commit_offsets", "offsets": by_key(offsets)})
         }
         Operation::ListOffsets(keys) => json!({"type": "list_committed_offsets", "keys": keys}),
-        _ => return None,
+        Operation::Other { name, arguments } => match (name.as_str(), &arguments[..]) {
+            ("leader", []) => json!({"type": name}),
+            ("count", documents) => json!({"type": name, "documents": documents}),
+            ("move", [key, group]) => json!({"type": name, "key": key, "group": group}),
+            ("transfer", [from, to, amount]) => {
+                json!({"type": name, "from": from, "to": to, "amount": amount})
+            }
+            _ => return None,
+        },
     })
 }
 
@@ -111,7 +120,7 @@ pub(super) fn reply(body: &Json) -> Option<Reply> {
             value => Reply::Value(Some(scalar(value))),
         },
         "ok" | "write_ok" | "cas_ok" | "delete_ok" | "commit_offsets_ok" => Reply::Done,
-        "broadcast_ok" | "add_ok" => Reply::Done,
+        "broadcast_ok" | "add_ok" | "remove_ok" => Reply::Done,
         _ => return None,
     })
 }
@@ -122,21 +131,6 @@ pub(super) fn as_answer_to(operation: &Operation, reply: Reply) -> Reply {
         (Operation::Read { .. }, Reply::Error(ErrorCode::KEY_DOES_NOT_EXIST)) => Reply::Value(None),
         (_, reply) => reply,
     }
-}
-
-/// The body of `topology`, which a node of `broadcast` gets after `init`: the nodes stand in a
-/// square grid, and each has up to four neighbours.
-pub(super) fn topology(nodes: u32) -> Json {
-    let width = (nodes - 1).isqrt() + 1;
-    let neighbours = |own: u32| {
-        let distance = |other: u32| {
-            (own % width).abs_diff(other % width) + (own / width).abs_diff(other / width)
-        };
-        let near = (0..nodes).filter(|other| distance(*other) == 1);
-        (NodeId::server(own + 1), near.map(|other| NodeId::server(other + 1)).collect::<Vec<_>>())
-    };
-    let topology: BTreeMap<_, _> = (0..nodes).map(neighbours).collect();
-    json!({"type": "topology", "msg_id": 1, "topology": topology})
 }
 
 fn of_accesses(accesses: &[Access]) -> Json {

@@ -87,7 +87,7 @@ impl fmt::Display for Complaint {
 impl std::error::Error for Complaint {}
 
 /// A command line that works from any directory.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Program {
     words: Vec<OsString>,
 }
@@ -131,6 +131,8 @@ impl Process {
         let cannot = |error| Complaint(format!("cannot start {}: {error}", program.name()));
         let mut command = Command::new(&program.words[0]);
         command.args(&program.words[1..]).process_group(0);
+        // Otherwise each Python process iterates over a set in another order.
+        command.env("PYTHONHASHSEED", "0");
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut log = None;
         if let Some(directory) = directory {
@@ -152,6 +154,12 @@ impl Process {
         let kept = Arc::clone(&last_lines);
         let logger = thread::spawn(move || keep_log(stderr, log, &kept));
         Ok(Process { name, child, status: None, input, last_lines, logger })
+    }
+
+    /// The process now runs another node.
+    pub(super) fn rename(&mut self, name: NodeId) {
+        self.name = name;
+        self.last_lines.lock().expect("the logger does not panic").clear();
     }
 
     /// A program that has ended is noticed by its output.

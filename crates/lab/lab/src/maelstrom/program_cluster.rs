@@ -1,6 +1,7 @@
 //! The processes of a program that runs in real time, and the network between them.
 //!
-//! A message for a node that is down, or has not answered `init` yet, is lost. A restarted node
+//! A message for a node that is down is lost. Until a node has answered `init`, it gets only the
+//! services' answers, and other messages wait. A restarted node
 //! gets `init` again and keeps its directory. For `broadcast`, `topology` follows each `init`. Not
 //! here: clients (`real_time`), the choice of faults (`nemesis`).
 
@@ -11,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use determinism::Seed;
 use protocol::{Fault, NodeId, Rng};
-use runner::Plan;
+use runner::{Plan, Traffic};
 use rustix::process::Signal;
 use serde_json::json;
 use viewer::{Crash, Event};
@@ -19,9 +20,9 @@ use viewer::{Crash, Event};
 use super::nemesis::Strike;
 use super::process::{Complaint, Envelope, Output, Process, Program, Trouble};
 use super::recording::Recording;
-use super::services::Services;
+use super::services::{self, Services};
 use super::stepped_program::TIMEOUT;
-use super::{BROADCAST, bodies};
+use super::{BROADCAST, topology};
 
 /// Messages that one node may send in a second.
 const RATE_MAX: u32 = 10_000;
@@ -44,6 +45,9 @@ pub(super) struct ProgramCluster {
     strike: Option<Strike>,
     services: Services,
     random: Rng,
+    traffic: Traffic,
+    /// The messages between servers, and between servers and services.
+    pub(super) messages: u64,
     pub(super) recording: Recording,
 }
 
@@ -52,6 +56,8 @@ struct Running {
     number: u64,
     /// `None` once it has answered `init`.
     answers_by: Option<Instant>,
+    /// The messages that wait for that answer, by their numbers. The rate and the time bound them.
+    held: Vec<(u64, Envelope)>,
     second: Instant,
     sent_this_second: u32,
 }
@@ -64,14 +70,19 @@ struct Heard {
 }
 
 impl ProgramCluster {
-    pub(super) fn new(program: &Program, directory: PathBuf, plan: &Plan) -> Self {
+    pub(super) fn new(
+        program: &Program,
+        directory: PathBuf,
+        plan: &Plan,
+        traffic: Traffic,
+    ) -> Self {
         let (nodes, seed) = (plan.nodes, Seed(plan.seed));
         let (sender, heard) = mpsc::sync_channel(1024);
         ProgramCluster {
             program: program.clone(),
             directory,
             names: (1..=nodes).map(NodeId::server).collect(),
-            topology: (plan.workload == BROADCAST).then(|| bodies::topology(nodes)),
+            topology: (plan.workload == BROADCAST).then(|| topology::body(nodes, &plan.parameters)),
             running: BTreeMap::new(),
             sender,
             heard,
@@ -80,6 +91,8 @@ impl ProgramCluster {
             strike: None,
             services: Services::new(seed.stream("services", 0)),
             random: seed.stream("network", 0),
+            traffic,
+            messages: 0,
             recording: Recording::start(),
         }
     }
@@ -130,8 +143,10 @@ impl ProgramCluster {
         let body = json!({"type": "init", "msg_id": 0, "node_id": node, "node_ids": self.names});
         let sent = process.send(&Envelope { src: FOUNDER.to_owned(), dest: name.clone(), body });
         let (second, answers_by) = (Instant::now(), Some(Instant::now() + TIMEOUT));
-        self.running
-            .insert(node, Running { process, number, answers_by, second, sent_this_second: 0 });
+        self.running.insert(
+            node,
+            Running { process, number, answers_by, held: Vec::new(), second, sent_this_second: 0 },
+        );
         self.recording.step(Event::Start { node: name });
         sent.map_err(|trouble| self.complain(node, trouble))
     }
@@ -182,6 +197,9 @@ impl ProgramCluster {
                     let (src, dest) = (FOUNDER.to_owned(), node.to_string());
                     running.process.send(&Envelope { src, dest, body })?;
                 }
+                let now = Instant::now();
+                let held = running.held.drain(..).map(|(number, message)| ((now, number), message));
+                self.in_flight.extend(held);
             }
             Ok(to) if to.is_client() => {
                 message.src = node.to_string();
@@ -193,18 +211,30 @@ impl ProgramCluster {
             Ok(to) if self.names.contains(&to) => {
                 let strike = self.strike.as_ref().filter(|_| to != node);
                 let delays = strike.map(|strike| strike.delays(node, to, &mut self.random));
-                self.post(message, delays.as_deref().unwrap_or(&[Duration::ZERO]));
+                let latency = self.latency();
+                let delays = delays.unwrap_or_else(|| vec![Duration::ZERO]).into_iter();
+                self.post(message, &delays.map(|delay| delay + latency).collect::<Vec<_>>());
             }
             _ => {
                 let unknown = "a message to a node or service that does not exist";
+                // Before it has read `init`, a node does not know its name.
+                message.src = node.to_string();
                 let answer = self.services.answer(&message);
-                self.send(answer.ok_or_else(|| Trouble::Misdirected(message.into(), unknown))?);
+                let answer = answer.ok_or_else(|| Trouble::Misdirected(message.into(), unknown))?;
+                let round_trip = self.latency() + self.latency();
+                self.post(answer, &[round_trip]);
             }
         }
         Ok(None)
     }
 
-    /// Sends a message of a client or a service. No fault of the network touches it.
+    /// Counts a message, and returns how long it takes.
+    fn latency(&mut self) -> Duration {
+        self.messages += 1;
+        self.traffic.draw_latency(&mut self.random)
+    }
+
+    /// Sends a message of a client. No fault of the network touches it.
     pub(super) fn send(&mut self, message: Envelope) {
         self.post(message, &[Duration::ZERO]);
     }
@@ -223,7 +253,13 @@ impl ProgramCluster {
         {
             let ((_, number), message) = first.remove_entry();
             let Ok(to) = message.dest.parse::<NodeId>() else { continue };
-            let receiver = self.running.get(&to).filter(|it| it.answers_by.is_none());
+            if let Some(starting) = self.running.get_mut(&to).filter(|it| it.answers_by.is_some())
+                && !services::NAMES.contains(&&*message.src)
+            {
+                starting.held.push((number, message));
+                continue;
+            }
+            let receiver = self.running.get(&to);
             let is_struck = self.strike.as_ref().is_some_and(|strike| strike.nodes.contains(&to));
             match receiver.map(|receiver| receiver.process.send(&message)) {
                 Some(Ok(())) => self.recording.step(Event::Deliver { message: number }),

@@ -12,7 +12,7 @@ use protocol::{ErrorCode, NodeId, Operation, Reply, Request, RequestId, Rng};
 use runner::limits::{ANSWERS_MIN, PROGRESS_TIMEOUTS};
 use runner::promises::{Call, Judge, NO_PANIC, PROGRESS};
 use runner::workloads::{self, Generator, Shape};
-use runner::{Plan, PlanError, Verdict, Violation};
+use runner::{Figures, Plan, PlanError, Traffic, Verdict, Violation};
 use viewer::{Event, Outcome, Trace};
 
 use super::process::{Complaint, Envelope, Program, Trouble};
@@ -46,6 +46,7 @@ pub(crate) struct Finished {
     pub(crate) verdict: Verdict,
     pub(crate) operations: usize,
     pub(crate) answers: usize,
+    pub(crate) figures: Figures,
     pub(crate) trace: Trace,
 }
 
@@ -62,6 +63,8 @@ struct Client {
     open: Option<Operation>,
     /// When it gives up the open operation, or else begins the next.
     due: Instant,
+    /// With a rate: when its next call is to begin.
+    next_call: Instant,
     answers: usize,
     has_closed: bool,
 }
@@ -73,23 +76,36 @@ struct Run<'a> {
     generator: Box<dyn Generator>,
     judge: Judge,
     random: Rng,
+    /// With a rate: the mean time between two calls of one client.
+    interval: Option<Duration>,
 }
 
 /// Faults last for `duration`. The nodes' directories and logs are below `directory`.
 pub(super) fn run(
     program: &Program,
     plan: &Plan,
-    duration: Duration,
+    (duration, traffic): (Duration, Traffic),
     directory: &Path,
 ) -> Result<Finished, PlanError> {
     let client = |number| {
         let (name, due) = (NodeId::client(number), Instant::now());
         let server = plan.setup(name).home();
-        (name, Client { server, number: 0, open: None, due, answers: 0, has_closed: false })
+        (
+            name,
+            Client {
+                server,
+                number: 0,
+                open: None,
+                due,
+                next_call: due,
+                answers: 0,
+                has_closed: false,
+            },
+        )
     };
     let mut run = Run {
         plan,
-        cluster: ProgramCluster::new(program, directory.to_owned(), plan),
+        cluster: ProgramCluster::new(program, directory.to_owned(), plan, traffic),
         clients: (1..=plan.nodes * CLIENTS_PER_NODE).map(client).collect(),
         generator: (workloads::find(&plan.workload)?.generator)(Shape {
             keys: KEYS,
@@ -97,12 +113,16 @@ pub(super) fn run(
         }),
         judge: Judge::new(&plan.promises())?,
         random: Seed(plan.seed).stream("load", 0),
+        interval: traffic.rate.map(|rate| {
+            Duration::from_secs_f64(f64::from(plan.nodes * CLIENTS_PER_NODE) / rate as f64)
+        }),
     };
     if let Err(complaint) = run.go(duration) {
         let (sentence, witnesses) = (complaint.to_string(), Vec::new());
         run.judge.stop(Verdict::Broken(Violation { promise: NO_PANIC, sentence, witnesses }));
     }
     let Run { cluster, judge, .. } = run;
+    let figures = Figures::of(judge.history(), cluster.messages);
     let (recording, history) = (cluster.into_recording(), judge.history());
     let answers = history.iter().filter(|call| call.answer().is_some()).count();
     let (mut verdict, mut end) = (judge.verdict(), recording.now());
@@ -118,7 +138,7 @@ pub(super) fn run(
         _ => {}
     }
     let trace = recording.into_trace(plan.about.name, end);
-    Ok(Finished { verdict, operations: history.len(), answers, trace })
+    Ok(Finished { verdict, operations: history.len(), answers, figures, trace })
 }
 
 /// The violation in the shortest beginning of the history that has one, and when that ends.
@@ -175,6 +195,7 @@ impl Run<'_> {
                 if self.plan.promises().iter().any(converges) { CONVERGENCE_MAX } else { QUIET };
             self.serve(Load::Off, (duration / 2).clamp(QUIET, most), |_| false)?;
             self.judge.begin_closing();
+            self.interval = None;
             self.serve(Load::Closing, max_wait, |run| {
                 run.clients.values().all(|it| it.has_closed)
             })?;
@@ -231,6 +252,11 @@ impl Run<'_> {
         let mut body = bodies::of_operation(&operation).expect("programs know these workloads");
         (client.number, client.due) = (client.number + 1, Instant::now() + CLIENT_TIMEOUT);
         (body["msg_id"], client.open) = (client.number.into(), Some(operation.clone()));
+        if let Some(interval) = self.interval {
+            // A client that is late by more than one call does not catch up.
+            let planned = client.next_call.max(Instant::now() - interval.min(PACE));
+            client.next_call = planned + interval.mul_f64(self.random.below(2_001) as f64 / 1e3);
+        }
         let recording = &mut self.cluster.recording;
         recording.step(Event::Call { client: name.to_string(), operation: operation.to_string() });
         let id = RequestId { client: name, number: client.number };
@@ -268,7 +294,7 @@ impl Run<'_> {
             }
             reply => reply,
         };
-        client.due = Instant::now() + PACE;
+        client.due = if self.interval.is_some() { client.next_call } else { Instant::now() + PACE };
         client.answers += usize::from(reply.is_answer());
         let (outcome, result) = match reply {
             _ if reply.is_answer() => (Outcome::Answered, reply.to_string()),

@@ -9,6 +9,8 @@ use serde_json::{Value, json};
 
 use super::process::Envelope;
 
+pub(super) const NAMES: [&str; 4] = ["lin-kv", "seq-kv", "lww-kv", "lin-tso"];
+
 /// Old versions of a key that `seq-kv` keeps.
 const VERSIONS_MAX: usize = 32;
 

@@ -43,6 +43,9 @@ pub(super) struct Init {
     pub(super) seed: u64,
     /// What the journal holds.
     pub(super) records: Vec<Value>,
+    /// Whether the program is to end each step with a [`Call::Fingerprint`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) explores: bool,
 }
 
 /// What a program asks of a service.
@@ -85,6 +88,10 @@ pub(super) enum Call {
         value: Value,
     },
     View(ShownState),
+    /// All that the node's further behaviour depends on. Only if `init` has `explores`.
+    Fingerprint {
+        state: Value,
+    },
 }
 
 /// What a service tells a program.
@@ -140,6 +147,9 @@ pub(super) struct Description {
     parameters: Vec<Setting>,
     pub(super) batches: bool,
     pub(super) views: bool,
+    /// A further `init` makes the process forget everything, so it can run another node.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) reusable: bool,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -181,6 +191,7 @@ impl Init {
             batch: setup.timing.batch,
             seed,
             records,
+            explores: false,
         }
     }
 
@@ -267,6 +278,7 @@ impl Description {
             parameters: about.parameters.iter().map(setting).collect(),
             batches: true,
             views: true,
+            reusable: false,
         }
     }
 

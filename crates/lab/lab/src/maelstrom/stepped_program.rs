@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 
 use super::process::{Complaint, Envelope, Output, Process, Program, Trouble};
 use super::step_protocol::{Call, Description, Init, Input, Notice, ShownEntry, ShownState};
-use super::{BROADCAST, bodies};
+use super::{BROADCAST, bodies, services, topology};
 
 /// How long a program may take to answer `init`, or to end a step.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(10);
@@ -31,6 +31,8 @@ const NAMES_MAX: usize = 1_000;
 thread_local! {
     /// Shrinking repeats a hang many times, so only the first one gets the whole timeout.
     static HAS_HUNG: Cell<bool> = const { Cell::new(false) };
+    /// Processes of reusable programs whose nodes have ended. Starting one costs as much as a run.
+    static IDLE: RefCell<Vec<(Program, Conversation)>> = const { RefCell::new(Vec::new()) };
 }
 
 /// A message's body or a record. `Debug` begins with the kind, by which runs name messages.
@@ -42,6 +44,7 @@ struct Json(Value);
 struct TimerName(String);
 
 pub(super) struct SteppedProgram {
+    program: Program,
     me: NodeId,
     nodes: u32,
     /// `view` asks the program too.
@@ -51,6 +54,8 @@ pub(super) struct SteppedProgram {
     /// The last request of each client.
     requests: BTreeMap<NodeId, Request>,
     shown: ShownState,
+    /// The last one that it has sent.
+    pub(super) fingerprint: Option<String>,
 }
 
 struct Conversation {
@@ -61,6 +66,11 @@ struct Conversation {
 
 impl Conversation {
     fn begin(program: &Program, me: NodeId) -> Result<Conversation, Complaint> {
+        let idle = IDLE.with_borrow_mut(|idle| idle.pop_if(|(of, _)| of == program));
+        if let Some((_, mut conversation)) = idle {
+            conversation.process.iter_mut().for_each(|process| process.rename(me));
+            return Ok(conversation);
+        }
         let (sender, output) = mpsc::sync_channel(STEP_MESSAGES_MAX);
         let process = Process::start(program, me, None, move |heard| sender.send(heard).is_ok())?;
         Ok(Conversation { process: Some(process), output })
@@ -86,8 +96,10 @@ impl Conversation {
         Err(Trouble::Floods(format!("{STEP_MESSAGES_MAX} messages in a step")))
     }
 
+    /// Unwinds without the panic hook, since the lab's own stack says nothing of the program.
     fn fail(&mut self, trouble: Trouble) -> ! {
-        panic!("{}", self.process.take().expect("a program fails once").complain(trouble))
+        let complaint = self.process.take().expect("a program fails once").complain(trouble);
+        std::panic::resume_unwind(Box::new(complaint.to_string()))
     }
 }
 
@@ -107,6 +119,10 @@ pub(super) fn probe(
         while let Some(left) = give_up.checked_duration_since(Instant::now()) {
             match output.recv_timeout(left) {
                 Ok(Output::Message(message)) if message.kind() == "init_ok" => return Ok(message),
+                // Only a program in real time has these services, so the question is settled.
+                Ok(Output::Message(message)) if services::NAMES.contains(&&*message.dest) => {
+                    return Ok(Envelope { body: json!({}), ..message });
+                }
                 Ok(Output::Trouble(trouble)) => return Err(trouble),
                 _ => {}
             }
@@ -123,9 +139,20 @@ pub(super) fn probe(
 
 impl SteppedProgram {
     pub(super) fn start(program: &Program, start: Start<'_>, effects: &mut Vec<Effect>) -> Self {
-        let Start { setup, records, random } = start;
+        let records = start.records.iter().map(json_of).collect();
+        let init = Init::new(start.setup, start.random.state(), records);
+        SteppedProgram::start_with(program, start.setup, init, effects)
+    }
+
+    pub(super) fn start_with(
+        program: &Program,
+        setup: &Setup,
+        init: Init,
+        effects: &mut Vec<Effect>,
+    ) -> Self {
         let conversation = Conversation::begin(program, setup.me);
         let mut node = SteppedProgram {
+            program: program.clone(),
             me: setup.me,
             nodes: setup.nodes,
             conversation: RefCell::new(conversation.unwrap_or_else(|why| panic!("{why}"))),
@@ -133,11 +160,11 @@ impl SteppedProgram {
             now: setup.now,
             requests: BTreeMap::new(),
             shown: ShownState::default(),
+            fingerprint: None,
         };
-        let records = records.iter().map(json_of).collect();
-        node.step(Init::new(setup, random.state(), records).into_message(), effects);
+        node.step(init.into_message(), effects);
         if setup.workload == BROADCAST && !setup.me.is_client() {
-            node.step(node.envelope("c0", bodies::topology(setup.nodes)), effects);
+            node.step(node.envelope("c0", topology::body(setup.nodes, &setup.parameters)), effects);
         }
         node
     }
@@ -205,6 +232,10 @@ impl SteppedProgram {
             Call::Recovered => report(Report::Recovered),
             Call::Count { name } => report(Report::Count(kept(&name)?)),
             Call::Fact { name, value } => report(Report::Fact { name: kept(&name)?, value }),
+            Call::Fingerprint { state } => {
+                self.fingerprint = Some(state.to_string());
+                return Ok(None);
+            }
             Call::View(shown) => {
                 self.shown = shown;
                 return Ok(None);
@@ -254,6 +285,16 @@ impl Node for SteppedProgram {
     }
 }
 
+impl Drop for SteppedProgram {
+    fn drop(&mut self) {
+        let ended = Conversation { process: None, output: mpsc::sync_channel(0).1 };
+        let conversation = self.conversation.replace(ended);
+        if self.description.reusable && conversation.process.is_some() {
+            IDLE.with_borrow_mut(|idle| idle.push((self.program.clone(), conversation)));
+        }
+    }
+}
+
 fn view_of(ShownState { role, fields, log }: &ShownState) -> View {
     let field =
         |[name, value]: &[String; 2]| Some(Field { name: intern(name)?, value: value.clone() });
@@ -278,7 +319,7 @@ fn intern(name: &str) -> Option<&'static str> {
     })
 }
 
-fn json_of(datum: &Datum) -> Value {
+pub(super) fn json_of(datum: &Datum) -> Value {
     datum.get::<Json>().expect("the world hands a node its own types").0.clone()
 }
 

@@ -1,5 +1,6 @@
 //! The lab with programs in another language.
 
+mod course;
 mod programs;
 #[path = "../hosts/running.rs"]
 mod running;

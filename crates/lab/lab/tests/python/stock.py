@@ -24,6 +24,12 @@ for line in sys.stdin:
     if habit == "flood":
         while True:
             send(sender, reply | {"stepped": True})
+    elif habit == "early" and body["type"] == "init":
+        callers.append((sender, reply))
+        send("lin-tso", {"type": "ts", "msg_id": 1})
+    elif habit == "early" and sender == "lin-tso":
+        send(*callers.pop())
+        habit = "echo"
     elif body["type"] == "init":
         send(sender, reply)
     elif habit == "proxy" and sender == "lin-kv":
