@@ -9,6 +9,10 @@
 # The base must not be older than the system on which the binary was built.
 ARG BASE=debian:stable-slim
 FROM $BASE
+# The archive needs the CA certificates to reach a store by HTTPS. The Helm chart's hooks need curl and jq.
+RUN apt-get update && \
+    apt-get install --yes --no-install-recommends ca-certificates curl jq && \
+    rm -rf /var/lib/apt/lists/*
 RUN useradd --system --home-dir /var/lib/quorate quorate && \
     install -d -o quorate -g quorate -m 700 /var/lib/quorate
 COPY --chmod=755 quorate /usr/bin/quorate

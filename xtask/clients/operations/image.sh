@@ -1,6 +1,6 @@
 #!/bin/sh
 # Builds packaging/Dockerfile on a base from debootstrap, and runs a node in it. It pulls no image,
-# and the container has no network. Takes root.
+# and only the build has a network, for Debian's packages. Takes root.
 #
 # Usage: image.sh QUORATE DIRECTORY
 set -eu
@@ -20,12 +20,14 @@ engine add --quiet "$base" "$directory/base" /
 engine commit --quiet --rm "$base" localhost/base
 
 install -D "$1" "$directory/context/quorate"
-engine build --pull-never --network none --build-arg BASE=localhost/base --file "$dockerfile" \
+engine build --pull-never --network host --build-arg BASE=localhost/base --file "$dockerfile" \
     --tag localhost/quorate "$directory/context"
 
 # shellcheck disable=SC2016
 engine run --network none "$(engine from --pull-never localhost/quorate)" -- timeout 120 sh -ec '
     [ "$(id -un)" = quorate ]
+    [ -s /etc/ssl/certs/ca-certificates.crt ]
+    for program in awk bash curl grep jq sleep; do command -v "$program"; done
     quorate start &
     until quorate put greeting hello; do sleep 1; done
     quorate get greeting | grep hello'
