@@ -1,0 +1,12 @@
+{{- if .Values.disruptionBudget.enabled -}}
+# A group survives the loss of one of its three replicas at a time.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ .Release.Name }}
+  labels: {app.kubernetes.io/name: {{ .Release.Name }}}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {app.kubernetes.io/name: {{ .Release.Name }}}
+{{- end }}
