@@ -19,6 +19,7 @@ import api_server
 import yaml
 from all_protocols import BATCH, CLIENTS
 from containers import ROOT, Container, advertised, isolate, name_hosts
+from name_server import serve_names
 from nodes import until
 from proxy import PORTS, Proxy
 from report import equal, holds
@@ -91,8 +92,8 @@ def proxy_reaches_all_pods(pods: list[Pod]) -> None:
     by_kind = {found["kind"]: found for found in objects}
     equal({port["name"]: port["port"] for port in by_kind["Service"]["spec"]["ports"]}, PORTS)
     [spec] = by_kind["DaemonSet"]["spec"]["template"]["spec"]["containers"]
-    with open(DIRECTORY / "hosts", "a") as hosts:
-        hosts.writelines(f"{pod.address} {pod.variables['ADDRESS']}.cluster.local\n" for pod in pods)
+    names = {f"quorate-members.{NAMESPACE}.svc.cluster.local": [pod.address for pod in pods]}
+    serve_names("127.0.0.1", lambda name: names.get(name, []))
     proxy = Proxy(DIRECTORY, "proxy", "127.0.2.1")
     proxy.command, proxy.variables = [proxy.program, *spec["args"]], variables_of("proxy", spec)
     folder = spec["volumeMounts"][0]["mountPath"]
@@ -100,6 +101,7 @@ def proxy_reaches_all_pods(pods: list[Pod]) -> None:
     for name, text in by_kind["ConfigMap"]["data"].items():
         pathlib.Path(proxy.moved(folder), name).write_text(text)
     with proxy:
+        until(lambda: len(proxy.servers("ready")) == len(pods), 60, "the proxy does not find all pods")
         proxy.await_nodes()
         has_the_keys(proxy)
 
@@ -119,19 +121,15 @@ def pods_restart_in_turn(pods: list[Pod]) -> None:
 
 
 def lost_volume_is_replaced(pod: Pod, other: Pod) -> None:
-    """As docs/operate/containers.md says."""
+    """As docs/operate/containers.md says for pods without TLS, which may not replace themselves."""
     pod.kill()
     shutil.rmtree(pod.moved(pod.variables["QUORATE_DATA_DIR"]))
+    pod.start()
     peer = f"{pod.variables['ADDRESS']}:2380"
     for order in [("remove", pod.name), ("add", pod.name, "--peer", peer)]:
         said(QUORATE, "member", *order, "--endpoints", other.at["etcd"])
-    pod.variables["QUORATE_INITIAL_CLUSTER_STATE"] = "existing"
-    pod.start()
     pod.await_ready()
     has_the_keys(pod)
-    # The new variable restarts the others too.
-    other.variables["QUORATE_INITIAL_CLUSTER_STATE"] = "existing"
-    pods_restart_in_turn([other])
 
 
 def objects_are_accepted(pods: list[Pod]) -> None:
@@ -143,7 +141,7 @@ def objects_are_accepted(pods: list[Pod]) -> None:
             f"--certificate-authority={DIRECTORY / 'api/apiserver.crt'}", "--warnings-as-errors")
         kubectl("create", "namespace", NAMESPACE)
         kubectl("label", "namespace", NAMESPACE, "pod-security.kubernetes.io/warn=restricted")
-        for folder in sorted(FOLDER.iterdir()):
+        for folder in sorted(path for path in FOLDER.iterdir() if path.is_dir()):
             taken = kubectl("apply", "--namespace", NAMESPACE, "--dry-run=server",
                             "--validate=strict", "--kustomize", folder)
             equal(taken.count("created (server dry run)"), {"proxy": 3, "secure": 5}.get(folder.name, 4))

@@ -12,6 +12,8 @@ from nodes import until
 CONFIGURATION = ROOT / "deploy/haproxy/haproxy.cfg"
 PORTS = {"etcd": 2379, "kafka": 9092, "postgres": 5432, "redis": 6379, "redis-cluster": 7000,
          "temporal": 7233, "s3": 9000, "web": 2385}
+# The listeners for clients on the host of Compose, or outside Kubernetes.
+SECOND_PORTS = {"kafka": 9094, "redis-cluster": 7004}
 
 
 class Proxy(Container):
@@ -27,11 +29,8 @@ class Proxy(Container):
         subprocess.run(["mount", "--bind", directory / "resolv.conf", "/etc/resolv.conf"], check=True)
 
     def servers(self, section: str) -> dict[str, dict[str, str]]:
-        """What its status page says of each node."""
         self.check_runs()
-        with urllib.request.urlopen(f"http://{self.address}:8404/;csv", timeout=10) as page:
-            rows = csv.DictReader(page.read().decode().removeprefix("# ").splitlines())
-        return {row["svname"]: row for row in rows if row["pxname"] == section and row["type"] == "2"}
+        return servers_at(self.address, section)
 
     def await_nodes(self) -> None:
         def all_pass() -> bool:
@@ -39,3 +38,11 @@ class Proxy(Container):
             return {(row["status"], row["check_status"].lstrip("* ")) for row in checked} == {("UP", "L7OK")}
 
         until(all_pass, 60, "the proxy lacks a node")
+
+
+def servers_at(address: str, section: str) -> dict[str, dict[str, str]]:
+    """What a proxy's status page says of each node. A template's unused servers are left out."""
+    with urllib.request.urlopen(f"http://{address}:8404/;csv", timeout=10) as page:
+        rows = csv.DictReader(page.read().decode().removeprefix("# ").splitlines())
+    return {row["svname"]: row for row in rows
+            if (row["pxname"], row["type"]) == (section, "2") and "resolution" not in row["status"]}

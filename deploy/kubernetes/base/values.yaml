@@ -1,0 +1,4 @@
+# The values with which ../generate.sh renders objects.yaml from the chart.
+security: {enabled: false}
+networkPolicy: {enabled: false}
+placement: {spreadOverZones: false}

@@ -1,0 +1,2 @@
+# The values with which ../generate.sh renders objects.yaml from the chart.
+security: {enabled: true}
