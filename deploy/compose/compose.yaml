@@ -23,15 +23,18 @@ x-member: &member
     start_period: 1m
 
 x-settings: &settings
+  QUORATE_INITIAL_CLUSTER_STATE: auto
   QUORATE_INITIAL_CLUSTER: n1=n1:2380,n2=n2:2380,n3=n3:2380
   QUORATE_DATA_DIR: /var/lib/quorate
   QUORATE_PEER: 0.0.0.0:2380
   QUORATE_ADMIN: 0.0.0.0:2381
   QUORATE_ETCD: 0.0.0.0:2379
-  QUORATE_KAFKA: 0.0.0.0:9092
+  # Kafka and Redis Cluster send their clients on to other nodes, so each network has a listener with its own addresses.
+  # The first is published on the host, and `inside` has the usual port for containers.
+  QUORATE_KAFKA: 0.0.0.0:9094,inside=0.0.0.0:9092
+  QUORATE_REDIS_CLUSTER: 0.0.0.0:7004,inside=0.0.0.0:7000
   QUORATE_POSTGRES: 0.0.0.0:5432
   QUORATE_REDIS: 0.0.0.0:6379
-  QUORATE_REDIS_CLUSTER: 0.0.0.0:7000
   QUORATE_TEMPORAL: 0.0.0.0:7233
   QUORATE_S3: 0.0.0.0:9000
   QUORATE_WEB: 0.0.0.0:2385
@@ -43,19 +46,19 @@ services:
       <<: *settings
       QUORATE_NAME: n1
       QUORATE_ADVERTISE_ETCD: http://127.0.0.1:2379
-      QUORATE_ADVERTISE_KAFKA: 127.0.0.1:9092
+      QUORATE_ADVERTISE_KAFKA: 127.0.0.1:9092,inside=n1:9092
       QUORATE_ADVERTISE_POSTGRES: 127.0.0.1:5433
       QUORATE_ADVERTISE_REDIS: 127.0.0.1:6379
-      QUORATE_ADVERTISE_REDIS_CLUSTER: 127.0.0.1:7000
+      QUORATE_ADVERTISE_REDIS_CLUSTER: 127.0.0.1:7000,inside=n1:7000
       QUORATE_ADVERTISE_TEMPORAL: 127.0.0.1:7233
       QUORATE_ADVERTISE_S3: 127.0.0.1:9000
       QUORATE_ADVERTISE_WEB: 127.0.0.1:2385
     ports:
       - 127.0.0.1:2379:2379
-      - 127.0.0.1:9092:9092
+      - 127.0.0.1:9092:9094
       - 127.0.0.1:5433:5432
       - 127.0.0.1:6379:6379
-      - 127.0.0.1:7000:7000
+      - 127.0.0.1:7000:7004
       - 127.0.0.1:7233:7233
       - 127.0.0.1:9000:9000
       - 127.0.0.1:2385:2385
@@ -68,19 +71,19 @@ services:
       <<: *settings
       QUORATE_NAME: n2
       QUORATE_ADVERTISE_ETCD: http://127.0.0.1:12379
-      QUORATE_ADVERTISE_KAFKA: 127.0.0.1:19092
+      QUORATE_ADVERTISE_KAFKA: 127.0.0.1:19092,inside=n2:9092
       QUORATE_ADVERTISE_POSTGRES: 127.0.0.1:15433
       QUORATE_ADVERTISE_REDIS: 127.0.0.1:16379
-      QUORATE_ADVERTISE_REDIS_CLUSTER: 127.0.0.1:17000
+      QUORATE_ADVERTISE_REDIS_CLUSTER: 127.0.0.1:17000,inside=n2:7000
       QUORATE_ADVERTISE_TEMPORAL: 127.0.0.1:17233
       QUORATE_ADVERTISE_S3: 127.0.0.1:19000
       QUORATE_ADVERTISE_WEB: 127.0.0.1:12385
     ports:
       - 127.0.0.1:12379:2379
-      - 127.0.0.1:19092:9092
+      - 127.0.0.1:19092:9094
       - 127.0.0.1:15433:5432
       - 127.0.0.1:16379:6379
-      - 127.0.0.1:17000:7000
+      - 127.0.0.1:17000:7004
       - 127.0.0.1:17233:7233
       - 127.0.0.1:19000:9000
       - 127.0.0.1:12385:2385
@@ -93,19 +96,19 @@ services:
       <<: *settings
       QUORATE_NAME: n3
       QUORATE_ADVERTISE_ETCD: http://127.0.0.1:22379
-      QUORATE_ADVERTISE_KAFKA: 127.0.0.1:29092
+      QUORATE_ADVERTISE_KAFKA: 127.0.0.1:29092,inside=n3:9092
       QUORATE_ADVERTISE_POSTGRES: 127.0.0.1:25433
       QUORATE_ADVERTISE_REDIS: 127.0.0.1:26379
-      QUORATE_ADVERTISE_REDIS_CLUSTER: 127.0.0.1:27000
+      QUORATE_ADVERTISE_REDIS_CLUSTER: 127.0.0.1:27000,inside=n3:7000
       QUORATE_ADVERTISE_TEMPORAL: 127.0.0.1:27233
       QUORATE_ADVERTISE_S3: 127.0.0.1:29000
       QUORATE_ADVERTISE_WEB: 127.0.0.1:22385
     ports:
       - 127.0.0.1:22379:2379
-      - 127.0.0.1:29092:9092
+      - 127.0.0.1:29092:9094
       - 127.0.0.1:25433:5432
       - 127.0.0.1:26379:6379
-      - 127.0.0.1:27000:7000
+      - 127.0.0.1:27000:7004
       - 127.0.0.1:27233:7233
       - 127.0.0.1:29000:9000
       - 127.0.0.1:22385:2385
@@ -114,7 +117,7 @@ services:
 
   # One address for all members: `proxy` with the usual ports for containers, and these for the host.
   proxy:
-    image: haproxy:2.6
+    image: haproxy:3.2
     command: [-f, /etc/quorate/haproxy.cfg]
     restart: unless-stopped
     environment:
@@ -123,12 +126,13 @@ services:
       NODE3: n3
       LISTEN: 0.0.0.0
       FOLLOW_DNS: "1"
+      SECOND_LISTENERS: "1"
     ports:
       - 127.0.0.1:32379:2379
-      - 127.0.0.1:39092:9092
+      - 127.0.0.1:39092:9094
       - 127.0.0.1:35433:5432
       - 127.0.0.1:36379:6379
-      - 127.0.0.1:37000:7000
+      - 127.0.0.1:37000:7004
       - 127.0.0.1:37233:7233
       - 127.0.0.1:39000:9000
       - 127.0.0.1:32385:2385

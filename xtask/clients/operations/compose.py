@@ -21,7 +21,7 @@ import yaml
 from all_protocols import BATCH, CLIENTS
 from containers import ROOT, Container, advertised, isolate, name_hosts
 from nodes import until
-from proxy import PORTS, Proxy
+from proxy import PORTS, SECOND_PORTS, Proxy
 from report import equal, holds
 from temporalio.client import Client
 
@@ -44,7 +44,7 @@ def container(name: str, address: str) -> Container:
     if isinstance(made, Proxy):
         made.command = [made.program, *service["command"]]
         published = {int(inner): outer for outer, inner in (it.rsplit(":", 1) for it in service["ports"])}
-        made.at = {protocol: published[port] for protocol, port in PORTS.items()}
+        made.at = {protocol: published[port] for protocol, port in (PORTS | SECOND_PORTS).items()}
     for source, path, *_ in (volume.split(":") for volume in service["volumes"]):
         made.mount(path, FILE.parent / source if source.startswith(".") else None)
     for mapping in service["ports"]:
@@ -76,7 +76,8 @@ def file_is_valid() -> None:
 
 def members_become_healthy(members: list[Container], stack: contextlib.ExitStack) -> None:
     first = stack.enter_context(members[0])
-    until(lambda: b"serves etcd clients" in first.log.read_bytes(), 60, "n1 does not listen")
+    until(lambda: urllib.request.urlopen("http://n1:2381/livez", timeout=5).status == 200, 60,
+          "n1 does not listen")
     assert not is_healthy(first), "a member is healthy without a majority"
     for member in members[1:]:
         stack.enter_context(member)

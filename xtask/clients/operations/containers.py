@@ -108,7 +108,8 @@ def copy(source: socket.socket, sink: socket.socket) -> None:
 
 
 def advertised(variables: dict[str, str]) -> dict[str, str]:
-    """The addresses that a member tells its clients, by protocol."""
+    """The addresses that a member tells the clients of its unnamed listeners, by protocol."""
     prefix = "QUORATE_ADVERTISE_"
-    return {name.removeprefix(prefix).lower().replace("_", "-"): value.removeprefix("http://")
+    return {name.removeprefix(prefix).lower().replace("_", "-"):
+            value.split(",")[0].removeprefix("http://")
             for name, value in variables.items() if name.startswith(prefix)}
