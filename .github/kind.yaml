@@ -1,4 +1,4 @@
-# Three machines in three zones, for deploy/kubernetes/secure.
+# Three machines in three zones, for deploy/kubernetes/secure and the chart.
 kind: Cluster
 apiVersion: kind.x-k8s.io/v1alpha4
 nodes:

@@ -28,11 +28,11 @@ jobs:
     container: rust:1.100-bookworm
     timeout-minutes: 180
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal -c clippy -c rustfmt
       # Debian's Go is older than the stock clients need.
-      - uses: actions/setup-go@v5
+      - uses: actions/setup-go@v7
         with:
           go-version-file: xtask/clients/kubernetes/go.mod
           cache: false
@@ -47,7 +47,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
       - name: Build the image
         run: |
@@ -55,11 +55,21 @@ jobs:
           install -D --strip target/release/quorate target/package/quorate
           docker build -f packaging/Dockerfile -t quorate target/package
           echo "$PWD/target/package" >> "$GITHUB_PATH"
+      - uses: actions/upload-artifact@v7
+        with:
+          name: binary
+          path: target/package/quorate
+          retention-days: 1
       - name: Start Compose
         run: |
           docker compose -f deploy/compose/compose.yaml up --detach --wait
           quorate status
           quorate put greeting hello
+          quorate topics create orders
+          sudo apt-get update && sudo apt-get install --yes kcat
+          echo host | timeout 60 kcat -b 127.0.0.1:39092 -t orders -P
+          docker run --rm --network quorate_default debian:stable-slim timeout 300 sh -ec \
+            'apt-get update; apt-get install --yes kcat; kcat -b proxy:9092 -t orders -C -c 1 | grep -x host'
           docker compose -f deploy/compose/compose.yaml down --volumes
       - name: Start the secure overlay in kind
         run: |
@@ -85,11 +95,41 @@ jobs:
           kubectl describe pods
           kubectl logs --selector app.kubernetes.io/name=quorate --tail 100
 
+  chart:
+    needs: containers
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v7
+      - uses: azure/setup-helm@v5
+      - run: helm lint --strict deploy/helm/quorate
+      - run: deploy/kubernetes/generate.sh --check
+      - uses: actions/download-artifact@v8
+        with:
+          name: binary
+          path: target/package
+      - name: Start kind with the image and cert-manager
+        run: |
+          docker build -f packaging/Dockerfile -t quorate:first -t quorate:second target/package
+          kind create cluster --config .github/kind.yaml --wait 5m
+          kind load docker-image quorate:first quorate:second
+          kubectl apply --filename https://github.com/cert-manager/cert-manager/releases/latest/download/cert-manager.yaml
+          kubectl wait --namespace cert-manager --for condition=Available deployments --all --timeout 5m
+          kubectl create namespace shop
+          kubectl label namespace shop pod-security.kubernetes.io/enforce=restricted
+          kubectl config set-context --current --namespace shop
+      - name: Scale, lose a volume and upgrade under load
+        run: .github/chart_in_kind.sh
+      - if: failure()
+        run: |
+          kubectl describe pods,persistentvolumeclaims,certificates
+          kubectl logs --selector app.kubernetes.io/name --prefix --tail 100
+
   dependencies:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
       - run: cargo install --locked cargo-deny --version 0.19.0
       - run: cargo deny --workspace --locked check advisories bans licenses sources

@@ -27,13 +27,13 @@ jobs:
       LARGE_TABLES_SHARE: "0.1"
       REHEARSAL_SHARE: "0.1"
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           # The suite `upgrade` builds earlier releases.
           fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
-      - uses: actions/setup-go@v5
+      - uses: actions/setup-go@v7
         with:
           go-version-file: xtask/clients/kubernetes/go.mod
           cache: false
@@ -44,7 +44,7 @@ jobs:
           echo "DEEP_SEED=$DEEP_SEED"
           cargo xtask deep --turn "$GITHUB_RUN_NUMBER"
       - if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: logs
           path: |
