@@ -17,7 +17,6 @@ readonly CLAIMS=api/v1/namespaces/$NAMESPACE/persistentvolumeclaims
 readonly PODS=api/v1/namespaces/$NAMESPACE/pods
 readonly STATEFUL_SETS=apis/apps/v1/namespaces/$NAMESPACE/statefulsets
 readonly ACCOUNT=/var/run/secrets/kubernetes.io/serviceaccount
-readonly CONTACT_SECONDS=60
 
 before() {
     local running claims last
@@ -65,12 +64,13 @@ after() {
 
 # Returns only if no member has a number of REPLICAS or more.
 remove_surplus_nodes() {
-    local members number
+    local members voters number
     members=$(member_numbers) || fail "No node was removed, because the members could not be listed."
     [[ $(surplus <<<"$members") ]] || return 0
-    # The command counts nodes, so a gap would make it stop early.
+    # The command counts nodes and begins with the learners, so it would otherwise keep a wrong one.
+    voters=$(member_numbers .voter)
     for ((number = 0; number < REPLICAS; number++)); do
-        has "$members" "$number" || fail "$RELEASE-$number is not a member yet. Let it join before others leave."
+        has "$voters" "$number" || fail "$RELEASE-$number does not vote yet. Let it join before others leave."
     done
     for number in $(surplus <<<"$members"); do
         if has "$(claim_numbers)" "$number"; then
@@ -105,16 +105,13 @@ take_back_wanted_nodes() {
     done
 }
 
-# Prints the numbers of the members. A node that has never started has an address, but no name.
+# Prints the numbers of the members; with an argument, only of those for which that jq expression is true.
+# A node that has never started has an address, but no name.
 member_numbers() {
-    local listed give_up=$((SECONDS + CONTACT_SECONDS))
-    # Without a majority, `member list` prints one node's own list. A shrink that removes nothing fails then.
-    until quorate member shrink --to 32 >/dev/null && listed=$(quorate member list --json); do
-        ((SECONDS < give_up)) || return 1
-        sleep 2
-    done
-    jq --raw-output --arg release "$RELEASE" '.[].peer_urls[0]
-        | capture("//\($release)-(?<number>[0-9]+)\\.").number // error("\(.) is no pod of \($release)")' <<<"$listed"
+    # Without a majority, `member list` prints one node's own list. A shrink that removes nothing waits for one.
+    quorate member shrink --to 32 >/dev/null || return 1
+    quorate member list --json | jq --raw-output --arg release "$RELEASE" ".[] | select(${1:-true})"' | .peer_urls[0]
+        | capture("//\($release)-(?<number>[0-9]+)\\.").number // error("\(.) is no pod of \($release)")'
 }
 
 # Prints the numbers of the claims in ascending order; with an argument, only of those with that label.
