@@ -4,8 +4,10 @@ Usage: network_client.py NAME KAFKA REDIS-CLUSTER. It writes until its input end
 of JSON for each round that was acknowledged, and one at the end with all that it has read.
 """
 
+import contextlib
 import itertools
 import json
+import logging
 import select
 import sys
 import time
@@ -25,7 +27,9 @@ class Clients:
         self.producer = confluent_kafka.Producer({**settings, "enable.idempotence": True})
         self.consumer = confluent_kafka.Consumer({**settings, "group.id": NAME, "auto.offset.reset": "earliest"})
         self.consumer.subscribe([TOPIC])
-        self.slots = redis.RedisCluster.from_url(f"redis://{REDIS_CLUSTER}", socket_timeout=10)
+        # By default, it would forget the proxy, and know only the nodes that led slots at its last refresh.
+        self.slots = redis.RedisCluster.from_url(f"redis://{REDIS_CLUSTER}", socket_timeout=10,
+                                                 dynamic_startup_nodes=False)
         self.consumed: list[str] = []
         self.brokers: set[str] = set()
         self.shards: set[str] = set()
@@ -38,7 +42,9 @@ class Clients:
         assert self.producer.flush(120) == 0 and not any(errors), errors
         for value in marks:
             self.set(value)
-        self.brokers |= {f"{it.host}:{it.port}" for it in self.producer.list_topics(timeout=60).brokers.values()}
+        # The request stays with one broker, even if that has just been killed.
+        with contextlib.suppress(confluent_kafka.KafkaException):
+            self.brokers |= {f"{it.host}:{it.port}" for it in self.producer.list_topics(timeout=3).brokers.values()}
         self.shards |= {node.name for node in self.slots.get_nodes()}
         return marks
 
@@ -58,6 +64,7 @@ class Clients:
 
 
 def main() -> None:
+    logging.getLogger("redis").setLevel(logging.ERROR)
     clients, written = Clients(), []
     for number in itertools.takewhile(lambda _: not select.select([sys.stdin], [], [], 0)[0], itertools.count()):
         written += clients.write(str(number))
