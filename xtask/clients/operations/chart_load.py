@@ -24,9 +24,10 @@ class Load:
 
     def __init__(self, secret: pathlib.Path, kafka: str) -> None:
         self.authority, self.password = str(secret / "ca.pem"), (secret / "root-password").read_text().strip()
-        self.kafka = {"bootstrap.servers": kafka, "security.protocol": "SASL_SSL", "log_level": 0,
-                      "ssl.ca.location": self.authority, "sasl.mechanism": "SCRAM-SHA-256",
-                      "sasl.username": "root", "sasl.password": self.password}
+        self.kafka: dict[str, str | int | float | bool] = {
+            "bootstrap.servers": kafka, "security.protocol": "SASL_SSL", "log_level": 0,
+            "ssl.ca.location": self.authority, "sasl.mechanism": "SCRAM-SHA-256",
+            "sasl.username": "root", "sasl.password": self.password}
         self.numbers, self.ending = itertools.count(), threading.Event()
         writers = {"sql": self.insert_rows, "redis": self.add_members, "kafka": self.produce_records}
         self.acknowledged: dict[str, list[int]] = {name: [] for name in writers}
@@ -107,13 +108,15 @@ class Load:
         consumer = confluent_kafka.Consumer({**self.kafka, "group.id": "audit", "enable.partition.eof": True})
         consumer.assign([confluent_kafka.TopicPartition(TOPIC, number, confluent_kafka.OFFSET_BEGINNING)
                          for number in range(PARTITIONS)])
-        found, ended, give_up = set(), set(), time.monotonic() + 120
+        found: set[int] = set()
+        ended: set[int | None] = set()
+        give_up = time.monotonic() + 120
         while len(ended) < PARTITIONS and time.monotonic() < give_up:
             if (record := consumer.poll(1)) is None:
                 continue
             if record.error():
                 ended.add(record.partition())
-            else:
-                found.add(int(record.value()))
+            elif value := record.value():
+                found.add(int(value))
         consumer.close()
         return found

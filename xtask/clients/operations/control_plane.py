@@ -99,7 +99,7 @@ class ControlPlane(contextlib.ExitStack):
         kind = "application/merge-patch+json" if method == "PATCH" else "application/json"
         connection = http.client.HTTPSConnection(GATEWAY, PORT, timeout=60, context=context)
         with contextlib.closing(connection):
-            connection.request(method, path, body and json.dumps(body),
+            connection.request(method, path, json.dumps(body) if body else None,
                                {"Authorization": f"Bearer {TOKEN}", "Content-Type": kind})
             response = connection.getresponse()
             text = response.read()

@@ -114,7 +114,7 @@ class Host:
             place.mkdir(exist_ok=True) if source.is_dir() else place.touch()
         (root / "etc/hosts").write_text("127.0.0.1 localhost\n")
         variables = {"PATH": "/opt/bin:/usr/sbin:/usr/bin:/sbin:/bin", **image.variables}
-        command = [*self.enter(mounts), "chroot", f"--userspec={image.user}:{image.user}", root]
+        command = [*self.enter(mounts), "chroot", f"--userspec={image.user}:{image.user}", str(root)]
         with open(self.log, "ab") as log:
             return subprocess.Popen([*command, *image.command], env=variables,
                                     stdin=subprocess.DEVNULL, stdout=log, stderr=log)

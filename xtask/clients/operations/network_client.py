@@ -60,7 +60,8 @@ class Clients:
                 time.sleep(0.5)
 
     def consume(self) -> None:
-        self.consumed += [it.value().decode() for it in self.consumer.consume(1000, 0.2) if not it.error()]
+        records = self.consumer.consume(1000, 0.2)
+        self.consumed += [value.decode() for it in records if not it.error() and (value := it.value())]
 
 
 def main() -> None:
