@@ -111,6 +111,13 @@ fn a_copy_that_fails_leaves_the_session_alive() {
     let refused = client.until(b'Z');
     let place = b"WCOPY t, line 2, column a: \"x\"\0";
     assert!(refused[0].1.windows(place.len()).any(|text| text == place), "{refused:?}");
+    // The line shows that the file has another delimiter.
+    client.send(&[(b'Q', b"copy t from stdin csv\0")]);
+    client.until(b'G');
+    client.send(&[(b'd', b"1,one\n2;two\n"), (b'c', b"")]);
+    let refused = client.until(b'Z');
+    let place = b"WCOPY t, line 2: \"2;two\"\0";
+    assert!(refused[0].1.windows(place.len()).any(|text| text == place), "{refused:?}");
     // The rest of the file would be one value.
     client.send(&[(b'Q', b"copy t from stdin csv\0")]);
     client.until(b'G');
