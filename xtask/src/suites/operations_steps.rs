@@ -4,12 +4,12 @@
 //! The programs are in `xtask/clients/operations` and `xtask/clients/secure`. Only the step
 //! `image` needs a container engine.
 
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::path::PathBuf;
 use std::process::Command;
 
-use super::client_suites::{kubernetes, python_program, told};
-use super::shell::{ensure_installed, installed, output, packages, run_to_end};
+use super::client_suites::{kubernetes, python_program, python_program_within, told};
+use super::shell::{ensure_installed, from_conda_forge, installed, output, packages, run_to_end};
 use super::tally::Tally;
 use super::{Context, Step, deep};
 
@@ -17,6 +17,8 @@ use super::{Context, Step, deep};
 const FIRST_PORT: &str = "4900";
 /// The offset of `quorate dev`.
 const OFFSET: &str = "2570";
+/// The time limit of each program for `deploy`. The chart's release changes about ten times.
+const DEPLOY_SECONDS: &str = "1800";
 
 pub(super) const BREAK_IT: &[Step] = &[("build", deep::build), ("break-it", break_it)];
 
@@ -25,7 +27,10 @@ pub(super) const ALERTS: &[Step] = &[("alerts", alerts)];
 pub(super) const DEPLOY: &[Step] = &[
     ("build", deep::build),
     ("compose", compose),
+    ("two-networks", two_networks),
     ("kustomize", kustomize),
+    ("chart-objects", chart_objects),
+    ("chart-scaling", chart_scaling),
     ("small-nodes", small_nodes),
 ];
 
@@ -107,6 +112,44 @@ fn kustomize(context: &Context, tally: &mut Tally) {
     run(context, tally, "kustomize", server);
 }
 
+fn two_networks(context: &Context, tally: &mut Tally) {
+    let programs = [
+        ("ip", "iproute2"),
+        ("/usr/sbin/haproxy", "haproxy"),
+        ("curl", "curl"),
+        ("psql", "postgresql-client"),
+        ("redis-cli", "redis-tools"),
+    ];
+    let installed = programs.iter().try_for_each(|(name, package)| ensure_installed(name, package));
+    run(context, tally, "two_networks", installed.map(|()| "/usr/sbin/haproxy"));
+}
+
+fn chart_objects(context: &Context, tally: &mut Tally) {
+    run(context, tally, "chart_objects", chart_programs(context));
+}
+
+fn chart_scaling(context: &Context, tally: &mut Tally) {
+    run(context, tally, "chart_scaling", chart_programs(context));
+}
+
+/// The folders of Helm and of Kubernetes' programs, separated as in `PATH`.
+fn chart_programs(context: &Context) -> Result<OsString, String> {
+    ensure_installed("ip", "iproute2")?;
+    ensure_installed("/usr/sbin/haproxy", "haproxy")?;
+    ["curl", "jq", "openssl"].iter().try_for_each(|name| ensure_installed(name, name))?;
+    let mut folders = Vec::new();
+    for (package, program) in [
+        ("kubernetes-helm", "helm"),
+        ("kubernetes-client", "kubectl"),
+        ("kubernetes-server", "kube-apiserver"),
+    ] {
+        let mut path = from_conda_forge(&context.target.join("ci"), package, program)?;
+        path.pop();
+        folders.push(path);
+    }
+    std::env::join_paths(folders).map_err(|error| format!("{error}"))
+}
+
 fn small_nodes(context: &Context, tally: &mut Tally) {
     run(context, tally, "small_nodes", Ok(FIRST_PORT));
 }
@@ -114,7 +157,8 @@ fn small_nodes(context: &Context, tally: &mut Tally) {
 /// `last` is the program's last argument.
 fn run(context: &Context, tally: &mut Tally, name: &str, last: Result<impl AsRef<OsStr>, String>) {
     let result = last.and_then(|last| {
-        let mut checks = python_program(context, "operations", &format!("{name}.py"))?;
+        let program = format!("{name}.py");
+        let mut checks = python_program_within(context, "operations", &program, DEPLOY_SECONDS)?;
         checks.arg(context.binary()).arg(context.scratch(&format!("deploy-{name}"))?).arg(last);
         told(tally, name, &mut checks)
     });
