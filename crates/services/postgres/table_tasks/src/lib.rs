@@ -117,6 +117,7 @@ pub struct Tables {
     holds: holds::Holds,
     transaction_ids: Mutex<transaction_ids::TransactionIds>,
     trimmers: replication::trimmer::Trimmers,
+    slot_leases: Mutex<replication::lease_watch::LeaseWatch>,
 }
 
 /// A member that has all transactions that were acknowledged before it asked.
@@ -211,6 +212,7 @@ impl Tables {
             holds: holds::Holds::default(),
             transaction_ids: Mutex::default(),
             trimmers: Default::default(),
+            slot_leases: Mutex::default(),
         }
     }
 

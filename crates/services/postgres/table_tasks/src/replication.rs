@@ -4,6 +4,7 @@
 //! backups need nothing for it.
 
 mod held_slot;
+pub(crate) mod lease_watch;
 mod log_view;
 mod slots;
 mod stream;

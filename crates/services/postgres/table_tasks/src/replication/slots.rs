@@ -6,7 +6,7 @@
 use super::HeldSlot;
 use super::log_view::{LogPlace, LogView};
 use crate::limits::{CLUSTER_TIMEOUT, LOG_POLL, SLOT_GRACE};
-use crate::{Attempts, Ending, Groups, Tables, unread};
+use crate::{Attempts, Ending, Groups, Tables, lock, unread};
 use bytes::Bytes;
 use mutants::{Bug, planted};
 use sql_replication::limits::{RETAINED_BYTES, SLOTS_MAX};
@@ -242,6 +242,7 @@ impl Tables {
         wants_limit: bool,
     ) -> Result<Slots, String> {
         let (known, wait_reason) = (self.database(database), Arc::default());
+        let began = host.now();
         let snapshot = self.read_for(host, Some(&known), Groups::Home, &wait_reason).await?;
         let catalog = self.databases.catalog.filter(|_| wants_limit);
         let read = move |rows: Arc<dyn RowSnapshot>| {
@@ -254,7 +255,10 @@ impl Tables {
             let limit = catalog.map_or(Some(RETAINED_BYTES), |it| (it.slot_bytes)(rows, database));
             Some(Slots { at, log, all, limit_bytes: limit? })
         };
-        self.read_settled(&**host, &snapshot, read).await
+        let mut slots = self.read_settled(&**host, &snapshot, read).await?;
+        let leases = slots.all.iter_mut().filter_map(|slot| slot.lease.as_mut());
+        lock(&self.slot_leases).end_abandoned(database, leases, (began, host.now()));
+        Ok(slots)
     }
 
     /// How often the cluster was restored or revived. Each of these involves the first group.
