@@ -253,16 +253,6 @@ mod tests {
     }
 
     #[test]
-    fn the_topology_is_a_grid() {
-        let grid = json!({
-            "n1": ["n2", "n4"], "n2": ["n1", "n3", "n5"], "n3": ["n2"],
-            "n4": ["n1", "n5"], "n5": ["n2", "n4"],
-        });
-        assert_eq!(topology(5)["topology"], grid);
-        assert_eq!(topology(1)["topology"], json!({"n1": []}));
-    }
-
-    #[test]
     fn a_reply_that_lacks_its_field_is_none() {
         for body in [json!({"type": "read_ok"}), json!({"type": "error"}), json!({"type": "hi"})] {
             assert_eq!(reply(&body), None, "{body}");

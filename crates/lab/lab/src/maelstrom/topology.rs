@@ -40,6 +40,16 @@ mod tests {
     use super::*;
 
     #[test]
+    fn the_usual_topology_is_a_grid() {
+        let grid = json!({
+            "n1": ["n2", "n4"], "n2": ["n1", "n3", "n5"], "n3": ["n2"],
+            "n4": ["n1", "n5"], "n5": ["n2", "n4"],
+        });
+        assert_eq!(body(5, &BTreeMap::new())["topology"], grid);
+        assert_eq!(body(1, &BTreeMap::new())["topology"], json!({"n1": []}));
+    }
+
+    #[test]
     fn each_topology_has_its_neighbours() {
         let of_second = |name: &str| {
             let parameters = [(PARAMETER.name.to_owned(), name.to_owned())].into();

@@ -16,7 +16,7 @@ pub(crate) struct BrokerAddress {
     pub(crate) id: i32,
     pub(crate) node: NodeId,
     /// Those of all its protocols and listeners.
-    addresses: Vec<FaceAddress>,
+    pub(crate) addresses: Vec<FaceAddress>,
     pub(crate) rack: Option<String>,
 }
 

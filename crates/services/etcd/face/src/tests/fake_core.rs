@@ -7,9 +7,7 @@ use cluster::{Command, Member};
 use consensus::Role;
 use etcd::{AuthSettings, Authentication, EtcdFace};
 use keyspace::Keyspace;
-use node::{
-    Acceptor, ClientPort, ConnectionLimit, DetachedNode, Face, Identity, NodeHandle, Timings,
-};
+use node::{ClientPort, ConnectionLimit, DetachedNode, Face, Identity, NodeHandle, Timings};
 use replica::{Ask, GroupRevival, GroupStatus, NodeStatus, Reply, Request, RequestError};
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, TcpListener};

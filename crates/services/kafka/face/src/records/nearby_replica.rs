@@ -51,8 +51,7 @@ mod tests {
         let broker = |id: i32, rack: &str| BrokerAddress {
             id,
             node: NodeId(id as u64),
-            host: String::new(),
-            port: 0,
+            addresses: Vec::new(),
             rack: Some(rack.to_owned()).filter(|rack| !rack.is_empty()),
         };
         let brokers = [broker(1, "a"), broker(2, "b"), broker(3, "b"), broker(4, "")];
