@@ -1,5 +1,6 @@
 //! The lab's step of the gate, and its deep suite: sweeps, known bugs, the viewer in a browser, a
-//! crate of one's own, the course, the installation from git, and served protocols under `quorate chaos`.
+//! crate of one's own, the course, the installation from git, and served protocols under `quorate
+//! chaos`.
 
 use std::path::Path;
 use std::process::Command;

@@ -1,12 +1,13 @@
 //! Applicant: a node with an empty directory, which founds a cluster, joins one, replaces its
 //! former self, or waits (`--initial-cluster-state auto`).
 //!
-//! It works in rounds. In each it probes all nodes that it knows of, and then takes one step. Its id
-//! is random and stored on its disk, so the id of a lost disk never comes back.
+//! It works in rounds. In each it probes all nodes that it knows of, and then takes one step. Its
+//! id is random and stored on its disk, so the id of a lost disk never comes back.
 //!
 //! Invariants:
 //! - Only the first founder decides to found, and only after every other founder has replied
-//!   in two rounds that it is empty. Between those rounds, all were empty at once. A founding lists their ids, and the others adopt it from a node that has stored it.
+//!   in two rounds that it is empty. Between those rounds, all were empty at once. A founding lists
+//!   their ids, and the others adopt it from a node that has stored it.
 //! - A member is removed only if no replying member is connected to it, and if every group has a
 //!   majority without it.
 //!

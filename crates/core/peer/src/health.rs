@@ -122,8 +122,9 @@ impl GroupHealth {
     }
 }
 
-/// Tells whether the cluster can spare a member: without it, each of its groups must have a majority
-/// that votes, and a voter whose state is sound. Then every committed entry has a copy elsewhere.
+/// Tells whether the cluster can spare a member: without it, each of its groups must have a
+/// majority that votes, and a voter whose state is sound. Then every committed entry has a copy
+/// elsewhere.
 pub struct HealthReports {
     own: NodeId,
     of: BTreeMap<NodeId, HealthReport>,

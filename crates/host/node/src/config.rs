@@ -512,6 +512,7 @@ impl Settings {
         let peer_is_said = peer_settings.into_iter().any(Option::is_some);
         let (listeners, engine) = (Listeners::read(&self, &own)?, self.engine_limits()?);
         let election_timeout = Duration::from_millis(self.election_ms.unwrap_or(1000));
+        let (mode, retained) = (&self.auto_compaction_mode, &self.auto_compaction_retention);
         let config = NodeConfig {
             observation: ObservationConfig::of(&self)?,
             requests: RequestLimits::of(&self)?,
@@ -554,10 +555,7 @@ impl Settings {
             drop_missing_groups: self.drop_missing_groups.unwrap_or(false),
             takeover: self.takeover.clone(),
             quota_bytes: self.quota_backend_bytes.unwrap_or(0).try_into().unwrap_or(0),
-            retention: Retention::parse(
-                self.auto_compaction_mode.as_deref(),
-                self.auto_compaction_retention.as_deref(),
-            )?,
+            retention: Retention::parse(mode.as_deref(), retained.as_deref())?,
             progress_interval: progress_interval(self.watch_progress_notify_interval.as_deref())?,
             sync_form,
             free_space_file: self.test_free_space_file,

@@ -80,7 +80,10 @@ impl Figures {
         let latency = |call: &Call| Some(since(call, call.end.as_ref()?.at.0));
         let stable_latency = |call: &Call| {
             let Operation::Broadcast(message) = &call.request.operation else { return None };
-            let misses = |read: &&Call| matches!(read.answer(), Some(Reply::Values(all)) if !all.contains(message));
+            let misses = |read: &&Call| match read.answer() {
+                Some(Reply::Values(all)) => !all.contains(message),
+                _ => false,
+            };
             Some(history.iter().rfind(misses).map_or(Duration::ZERO, |it| since(call, it.at.0)))
         };
         let sorted = |mut times: Vec<Duration>| {

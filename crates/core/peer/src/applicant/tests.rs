@@ -1,3 +1,5 @@
+//! What an applicant decides from the replies of its rounds.
+
 use super::*;
 use crate::{Answer, GroupHealth, HealthReport};
 use clocks::GroupId;

@@ -1,5 +1,5 @@
-//! Not Ready: answers the clients of a node that cannot serve yet, so that they report the reason or
-//! try another node. Each face words the answer in its own protocol.
+//! Not Ready: answers the clients of a node that cannot serve yet, so that they report the reason
+//! or try another node. Each face words the answer in its own protocol.
 
 use crate::{ClientPort, Face};
 use std::sync::Arc;

@@ -1,8 +1,8 @@
 //! PROXY protocol, version 2: a proxy begins a connection with the address of its client
 //! (HAProxy's proxy-protocol.txt, section 2.2).
 //!
-//! The header is optional, so that clients on a proxy's machine can also connect directly. No client
-//! protocol begins with its signature. Invariant: only a trusted proxy can name a client.
+//! The header is optional, so that clients on a proxy's machine can also connect directly. No
+//! client protocol begins with its signature. Invariant: only a trusted proxy can name a client.
 
 use super::tls::canonical;
 use std::net::{IpAddr, SocketAddr};
@@ -126,7 +126,8 @@ mod tests {
     use super::*;
     use tokio::io::AsyncWriteExt;
 
-    /// The client's address, and the bytes that are left for its protocol. They arrive in two parts.
+    /// The client's address, and the bytes that are left for its protocol. They arrive in two
+    /// parts.
     async fn accepted(trusted: &str, sent: &[u8]) -> Result<(String, Vec<u8>), String> {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let mut client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();

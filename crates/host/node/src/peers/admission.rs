@@ -1,8 +1,9 @@
 //! Admission: a member answers a node with an empty directory, and adds it or removes its former
 //! self on request.
 //!
-//! Invariant: a caller changes only the member at an address for which its certificate is valid, and
-//! only if this node has `accept-joins`. Not here: what the caller asks for (`peer::Applicant`).
+//! Invariant: a caller changes only the member at an address for which its certificate is valid,
+//! and only if this node has `accept-joins`. Not here: what the caller asks for
+//! (`peer::Applicant`).
 
 use super::Network;
 use super::handshake::{HandshakeError, Talk, failed};

@@ -48,6 +48,7 @@ pub(super) fn shared(
         urls => urls.to_vec(),
     };
     let (copies, asked) = RemoteCopies::new(identity.node, Arc::clone(engine));
+    let NodeConfig { heartbeat_interval, election_timeout, .. } = *config;
     let shared = Shared {
         identity: Identity {
             node: identity.node,
@@ -59,10 +60,7 @@ pub(super) fn shared(
             founders: identity.founders(),
         },
         supported_level: config.feature_level,
-        timings: Timings {
-            heartbeat_interval: config.heartbeat_interval,
-            election_timeout: config.election_timeout,
-        },
+        timings: Timings { heartbeat_interval, election_timeout },
         services: Arc::clone(services),
         log: UpdateQueue::new(request_limits(config.clients_bytes)),
         direct_writes: Default::default(),

@@ -47,7 +47,8 @@ fn campaign(director: &mut Director, voters: &str) -> bool {
 fn elect(director: &mut Director, voters: &str) -> Finding {
     let (candidate, others) = (&voters[..2], &voters[3..]);
     let sentence = format!(
-        "{candidate} timed out for {LONG:?} and could reach {others}, but did not report that it leads"
+        "{candidate} timed out for {LONG:?} and could reach {others}, but did not report that it \
+         leads"
     );
     require(campaign(director, voters), "election", sentence)
 }

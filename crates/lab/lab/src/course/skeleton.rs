@@ -97,7 +97,8 @@ impl Program {
     fn in_python(&self, stage: &str) -> String {
         let handler = |(kind, task): &(&str, &str)| {
             format!(
-                "\n    def on_{kind}(self, request: Json) -> None:\n        \"\"\"{task}\"\"\"\n        \
+                "\n    def on_{kind}(self, request: Json) -> None:\n        \
+                 \"\"\"{task}\"\"\"\n        \
                  raise NotImplementedError\n"
             )
         };

@@ -1,7 +1,7 @@
 //! The stages of the course: what each one asks of a program, and the scenarios that check it.
 //!
-//! Invariant: a stage's page names each of its scenarios. Directed scenarios come first, since their
-//! failures are the easiest to read.
+//! Invariant: a stage's page names each of its scenarios. Directed scenarios come first, since
+//! their failures are the easiest to read.
 
 use std::time::Duration;
 

@@ -1,7 +1,8 @@
 //! Operations and replies as the bodies of Maelstrom's messages (its `doc/workloads.md`).
 //!
 //! A reply is read by its fields, not by its type, so that any node can answer without knowing the
-//! request. Beyond Maelstrom: `delete`, the operations of the course, and the field `redirect` of error 11.
+//! request. Beyond Maelstrom: `delete`, the operations of the course, and the field `redirect` of
+//! error 11.
 //!
 //! Maelstrom's transactions have numbers as keys, and programs rely on that. A key of a
 //! transaction therefore travels as the number that its bytes spell: `x` as 120.

@@ -1,7 +1,7 @@
 //! A stepped program as a node that `explore` can copy.
 //!
-//! A process cannot be copied, so the node is its list of inputs: each step runs them all again in a
-//! fresh node. Two nodes are equal if the program gives them the same fingerprint.
+//! A process cannot be copied, so the node is its list of inputs: each step runs them all again in
+//! a fresh node. Two nodes are equal if the program gives them the same fingerprint.
 
 use std::hash::{Hash, Hasher};
 use std::rc::Rc;

@@ -102,7 +102,8 @@ impl Director {
         }
     }
 
-    /// Calls at the leader if it is among these servers, else at the first, and waits for the reply.
+    /// Calls at the leader if it is among these servers, else at the first, and waits for the
+    /// reply.
     pub fn ask(
         &mut self,
         client: &str,
@@ -130,8 +131,8 @@ impl Director {
         reply.ok_or_else(|| {
             let operation = call.map(|call| call.request.operation.to_string()).unwrap_or_default();
             let sentence = format!(
-                "{client} had no answer to \"{operation}\" after {ANSWER_TIME:?} in which {servers} \
-                 ran and could talk"
+                "{client} had no answer to \"{operation}\" after {ANSWER_TIME:?} in which \
+                 {servers} ran and could talk"
             );
             Violation { promise: PROGRESS, sentence, witnesses: vec![name] }
         })

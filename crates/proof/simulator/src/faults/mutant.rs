@@ -64,6 +64,10 @@ pub enum Mutant {
     Core(Bug),
 }
 
+const SELF_JOIN_BUGS: [Bug; 3] =
+    [Bug::FoundsBesideAbsent, Bug::StaleFoundingAdopted, Bug::RunningMemberReplaced];
+const TRANSACTION_BUGS: [Bug; 3] =
+    [Bug::OldInstanceCounts, Bug::OutcomeNotKept, Bug::RecordsNotLoaded];
 /// The features with which transactions use the outbox.
 const OUTBOX: &[Feature] = &[Feature::TABLES, Feature::EFFECTS];
 const COPIES: &[Feature] = &[Feature::TABLES, Feature::COPIES];
@@ -82,9 +86,7 @@ impl Mutant {
             Mutant::OldBuildLies => &[Feature::ROLLING_UPGRADE],
             Mutant::CorrectedAtOnce => &[Feature::ROLLING_UPGRADE, Feature::FOUNDING],
             Mutant::Core(Bug::LastCopyLeft) => &[Feature::OPERATOR, Feature::FOUNDING],
-            Mutant::Core(
-                Bug::FoundsBesideAbsent | Bug::StaleFoundingAdopted | Bug::RunningMemberReplaced,
-            ) => &[Feature::SELF_JOINS],
+            Mutant::Core(bug) if SELF_JOIN_BUGS.contains(&bug) => &[Feature::SELF_JOINS],
             Mutant::Core(Bug::RestoredIdsRepeated | Bug::RestoredTermsRepeated) => RESTORED_TOPICS,
             Mutant::TableForgotten | Mutant::Core(Bug::LackingDropped) => &[Feature::MEMBERSHIP],
             Mutant::Core(Bug::CopyTooLarge) => &[Feature::TIGHT_DISKS, Feature::TOPICS],
@@ -117,8 +119,7 @@ impl Mutant {
             | Mutant::Core(Bug::ProducersForgotten | Bug::SequenceUnchecked | Bug::TrimTooFar) => {
                 &[Feature::TOPICS]
             }
-            Mutant::Core(Bug::OldInstanceCounts | Bug::OutcomeNotKept) => TRANSACTIONS,
-            Mutant::Core(Bug::RecordsNotLoaded) => TRANSACTIONS,
+            Mutant::Core(bug) if TRANSACTION_BUGS.contains(&bug) => TRANSACTIONS,
             Mutant::Core(Bug::PartitionLeftOpen | Bug::ProducersLeftBehind) => MOVED_TOPICS,
             Mutant::Core(
                 Bug::CommitRepeated

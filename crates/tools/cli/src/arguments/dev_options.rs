@@ -79,8 +79,8 @@ pub struct DevOptions {
     /// the address of --listen, or 127.0.0.1 for a wildcard].
     #[arg(long, value_name = "HOST", requires = "listen", value_parser = parse_host)]
     pub advertise_host: Option<String>,
-    /// Also serve Kafka, Redis, Sentinel and Redis Cluster clients of a further network, which reach
-    /// the nodes at HOST. The first of these listeners has each port plus 2, the next plus 4.
+    /// Also serve Kafka, Redis, Sentinel and Redis Cluster clients of a further network, which
+    /// reach the nodes at HOST. The first of these listeners has each port plus 2, the next plus 4.
     #[arg(long, value_name = "NAME=HOST", requires = "listen", value_parser = parse_listener)]
     pub named_listener: Vec<(String, String)>,
     /// While COMMAND runs, kill a leader, start it again, wait this long, and repeat. Then list the

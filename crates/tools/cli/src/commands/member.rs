@@ -18,9 +18,9 @@ pub(super) fn run(options: MemberOptions) -> Result<(), Failure> {
                 let tell = |sentence: &str| eprintln!("quorate: {sentence}");
                 let added = members::add(cluster, new, tell).await?;
                 say(format!(
-                    "added {name} as {:x}; start it with its folder from quorate init, or else with \
-                     an empty directory, its certificates, its addresses for clients and these \
-                     options:",
+                    "added {name} as {:x}; start it with its folder from quorate init, or else \
+                     with an empty directory, its certificates, its addresses for clients and \
+                     these options:",
                     added.id
                 ));
                 say(format!(

@@ -1,9 +1,9 @@
 //! Applicants: machines with empty disks find their place in the running cluster by themselves.
 //!
-//! Spare machines start, members lose their disks, several at once, and *twins* start beside members
-//! that keep theirs, as after a volume was not mounted. All run the production `Applicant`, and the
-//! members reply from their real state. Checked: no applicant founds a cluster, none has a running
-//! member removed, and all that must join have joined in the end.
+//! Spare machines start, members lose their disks, several at once, and *twins* start beside
+//! members that keep theirs, as after a volume was not mounted. All run the production `Applicant`,
+//! and the members reply from their real state. Checked: no applicant founds a cluster, none has a
+//! running member removed, and all that must join have joined in the end.
 //!
 //! The last founder always keeps its disk, since a cluster may be founded once all are empty.
 

@@ -15,7 +15,8 @@ const POSTGRES_PORT: u16 = 5432;
 const S3_PORT: u16 = 9000;
 
 const LISTS_CHANGED: &str = "Copy the initial-cluster line of each other folder's quorate.toml to \
-                             its host. No node needs a restart: a node reads that line only after it has lost its disk.";
+                             its host. No node needs a restart: a node reads that line only \
+                             after it has lost its disk.";
 
 pub(super) fn settings(inventory: &Inventory, host: &Host, protocols: &[Protocol]) -> String {
     // Several hosts on loopback share one machine, so each keeps to its own address.
