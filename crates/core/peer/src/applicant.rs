@@ -121,6 +121,19 @@ impl Applicant {
         self.learned.extend(addresses.cloned());
     }
 
+    /// The addresses of the members that it has heard of. They must be durable before it sends a
+    /// request: once its former self is removed, no member calls this node any more.
+    #[must_use]
+    pub fn learned(&self) -> &BTreeSet<String> {
+        &self.learned
+    }
+
+    /// Takes those addresses back after a restart.
+    pub fn remember(&mut self, addresses: BTreeSet<String>) {
+        self.knows_unlisted = !addresses.is_empty();
+        self.learned = addresses;
+    }
+
     /// Returns the peer addresses to probe.
     pub fn begin_round(&mut self) -> BTreeSet<String> {
         self.probed_by_first = None;
@@ -176,7 +189,8 @@ impl Applicant {
         }
         if knows_member && !planted(Bug::FoundsBesideAbsent) {
             let why = "all nodes of initial-cluster are empty, but their cluster has further \
-                       members: start those, or stop them and then these nodes to begin anew";
+                       members: start those; for a new cluster, stop all nodes and delete their \
+                       data directories";
             return Err(why.to_owned());
         }
         self.check_founders(&founders)?;

@@ -92,6 +92,19 @@ fn a_sole_founder_joins_the_members_that_were_added_later() {
 }
 
 #[test]
+fn a_sole_founder_that_restarts_after_its_removal_does_not_found() {
+    let mut before = applicant(1, &[1]);
+    before.learn(&view(2, &[1, 2, 3]));
+    let mut after = applicant(1, &[1]);
+    after.remember(before.learned().clone());
+    for _ in 0..2 {
+        assert_waits(&after.end_round(&[silent(2), silent(3)].into(), LATER), "further members");
+    }
+    let replies = [2, 3].map(|it| reply(view(it, &[2, 3]))).into();
+    assert_eq!(action(after.end_round(&replies, LATER)), JoinAction::Add { learner: false });
+}
+
+#[test]
 fn a_former_self_stays_while_it_runs_or_is_needed() {
     let (mut third, three) = (applicant(3, &[1, 2, 3]), [1, 2, 3]);
     let mut step = |second| third.end_round(&[reply(view(1, &three)), second].into(), LATER);

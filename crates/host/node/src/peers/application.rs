@@ -11,6 +11,7 @@ use crate::clients::tls::{Acceptor, CertificateRotation};
 use crate::monotonic_now;
 use bytes::BytesMut;
 use peer::{Applicant, Hello, JoinAction, JoinReplies, JoinReply, JoinRequest, PREAMBLE, Step};
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
@@ -38,6 +39,11 @@ impl Application {
         }
         let replies: JoinReplies = probing.join_all().await.into_iter().collect();
         self.applicant().end_round(&replies, monotonic_now())
+    }
+
+    /// See [`Applicant::learned`].
+    pub(crate) fn learned(&self) -> BTreeSet<String> {
+        self.applicant().learned().clone()
     }
 
     pub(crate) async fn send(&self, to: &str, request: &JoinRequest) -> Result<JoinReply, String> {

@@ -16,6 +16,7 @@ use axum::Router;
 use axum::http::StatusCode;
 use axum::routing::get;
 use peer::{Applicant, ApplicantSettings, JoinAction, Step};
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,19 +35,28 @@ pub(super) fn apply(
     seat: &mut NodeSeat,
     services: &[Service],
 ) -> Result<(DirectoryIdentity, Standing), String> {
-    let id = seat.directory.applicant_id()?;
-    let applicant = Applicant::new(id, settings(config), monotonic_now());
+    let (id, mut recorded) = seat.directory.applicant()?;
+    let mut applicant = Applicant::new(id, settings(config), monotonic_now());
+    applicant.remember(recorded.clone());
     let application = Application::new(applicant, seat.ports.members.clone());
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| format!("cannot start a runtime: {error}"))?;
     let step = runtime.block_on(async {
         let (reason, told) = watch::channel("this node looks for its cluster".to_owned());
-        let _serving = serve(config, seat, services, &application, &told)?;
-        io::Result::Ok(find_place(&application, &reason).await)
+        let serving = serve(config, seat, services, &application, &told);
+        let _serving = serving.map_err(|error| format!("cannot share a socket: {error}"))?;
+        let record = |learned: BTreeSet<String>| {
+            if learned != recorded {
+                seat.directory.record_applicant(id, &learned)?;
+                recorded = learned;
+            }
+            Ok(())
+        };
+        find_place(&application, &reason, record).await
     });
     // The node must not tell another one that it is empty once it has decided.
     runtime.shutdown_background();
-    match step.map_err(|error| format!("cannot share a socket: {error}"))? {
+    match step? {
         Step::Found { cluster, founders } => {
             tracing::info!("founding cluster {cluster:x} as node {id}");
             let founder = |(id, address)| KnownMember { id, address, is_founder: true };
@@ -72,12 +82,18 @@ fn settings(config: &NodeConfig) -> ApplicantSettings {
     }
 }
 
-/// Returns the step that gives the node an identity.
-async fn find_place(application: &Application, reason: &watch::Sender<String>) -> Step {
+/// Returns the step that gives the node an identity. `record` stores the members' addresses.
+async fn find_place(
+    application: &Application,
+    reason: &watch::Sender<String>,
+    mut record: impl FnMut(BTreeSet<String>) -> Result<(), String>,
+) -> Result<Step, String> {
     let mut logged = Instant::now();
     loop {
-        let why = match application.round().await {
-            step @ (Step::Found { .. } | Step::Join { .. }) => return step,
+        let step = application.round().await;
+        record(application.learned())?;
+        let why = match step {
+            step @ (Step::Found { .. } | Step::Join { .. }) => return Ok(step),
             Step::Wait(why) => why,
             Step::Send { to, request } => {
                 let change = match request.action {

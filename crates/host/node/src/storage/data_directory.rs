@@ -36,6 +36,7 @@ mod unfinished;
 
 use crate::storage::damage::DamageLog;
 use crate::{Journals, StatePlace};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 pub use unfinished::Unfinished;
 use unfinished::read_mark;
@@ -141,15 +142,26 @@ impl DataDirectory {
         Ok(identity)
     }
 
-    /// The id that this directory's member is to have. It is drawn once, and then stored.
-    pub(crate) fn applicant_id(&self) -> Result<NodeId, String> {
+    /// The id that this directory's member is to have, and the members that it has heard of. The id
+    /// is drawn once, and then stored.
+    pub(crate) fn applicant(&self) -> Result<(NodeId, BTreeSet<String>), String> {
         let stored = std::fs::read_to_string(self.path.join(APPLICANT)).unwrap_or_default();
-        if let Ok(id @ 1..) = u64::from_str_radix(stored.trim(), 16) {
-            return Ok(NodeId(id));
+        let mut lines = stored.lines();
+        if let Ok(id @ 1..) = u64::from_str_radix(lines.next().unwrap_or_default(), 16) {
+            return Ok((NodeId(id), lines.map(str::to_owned).collect()));
         }
         let drawn = random_bytes().map_err(|error| format!("cannot read /dev/urandom: {error}"))?;
-        let id = u64::from_be_bytes(drawn).max(1);
-        replace_durably(&self.path, APPLICANT, &format!("{id:016x}\n")).map(|()| NodeId(id))
+        let id = NodeId(u64::from_be_bytes(drawn).max(1));
+        self.record_applicant(id, &BTreeSet::new()).map(|()| (id, BTreeSet::new()))
+    }
+
+    pub(crate) fn record_applicant(
+        &self,
+        id: NodeId,
+        members: &BTreeSet<String>,
+    ) -> Result<(), String> {
+        let members: String = members.iter().map(|address| format!("{address}\n")).collect();
+        replace_durably(&self.path, APPLICANT, &format!("{:016x}\n{members}", id.0))
     }
 
     /// Undoes `open` after a start was refused: if only the lock was written, the directory is left
