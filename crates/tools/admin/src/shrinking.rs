@@ -26,8 +26,7 @@ pub async fn shrink(
     let mut endpoints = cluster.endpoints.to_vec();
     loop {
         let asked = TargetCluster { endpoints: &endpoints, ..cluster };
-        let mut members = retry(async || current_members(asked).await).await?;
-        members.sort_by(|one, other| rank(one).cmp(&rank(other)));
+        let members = retry(async || in_order(current_members(asked).await?, to)).await?;
         let Some(leaving) = members.get(to..).and_then(<[Member]>::last) else {
             return Ok(members.iter().map(title).collect());
         };
@@ -102,7 +101,8 @@ async fn drain(cluster: TargetCluster<'_>, id: u64) -> Result<(), CommandError> 
         let described = described.map_err(CommandError::Unreachable)?;
         match described.groups.iter().find(|group| group.leader == 0) {
             Some(group) => {
-                Err(CommandError::Unreachable(format!("group {} has no leader", group.id)))
+                let why = "start the nodes that quorate status shows as down";
+                Err(CommandError::Unreachable(format!("group {} has no leader: {why}", group.id)))
             }
             None => Ok(described),
         }
@@ -125,18 +125,45 @@ async fn retry<T>(step: impl AsyncFn() -> Result<T, CommandError>) -> Result<T, 
 }
 
 fn is_temporary(error: &CommandError) -> bool {
-    const SOON: [&str; 3] = ["unhealthy cluster", "not enough started", "would remain"];
+    const SOON: [&str; 4] =
+        ["unhealthy cluster", "not enough started", "would remain", "has not started"];
     match error {
         CommandError::Refused(why) => SOON.iter().any(|soon| why.contains(soon)),
         _ => true,
     }
 }
 
-/// Those that never started and learners are the last, and then `n10` comes after `n9`.
-fn rank(member: &Member) -> (bool, bool, Option<u64>, &str) {
-    let stem = member.name.trim_end_matches(|letter: char| letter.is_ascii_digit());
-    let number = member.name[stem.len()..].parse().ok();
-    (member.name.is_empty(), member.is_learner, number, &member.name)
+/// Sorts by number, so `n10` comes after `n9`. A member that has not started has no name yet. It
+/// may be replacing one of those that should remain, so its host must tell its number.
+fn in_order(mut members: Vec<Member>, to: usize) -> Result<Vec<Member>, CommandError> {
+    let stems: Vec<String> = members.iter().map(|it| numbered(&it.name).1.to_owned()).collect();
+    let rank = |member: &Member| {
+        let (number, stem) =
+            numbered(if member.name.is_empty() { host_label(member) } else { &member.name });
+        let is_known =
+            !member.name.is_empty() || !stem.is_empty() && stems.iter().any(|it| it == stem);
+        is_known.then(|| (number, stem.to_owned()))
+    };
+    if let Some(unknown) = members.iter().find(|it| members.len() > to && rank(it).is_none()) {
+        let (id, address) = (title(unknown), unknown.peer_ur_ls.join(","));
+        return Err(CommandError::Refused(format!(
+            "the node at {address} has not started yet: start it, or run quorate member remove {id}"
+        )));
+    }
+    members.sort_by_key(rank);
+    Ok(members)
+}
+
+fn numbered(name: &str) -> (Option<u64>, &str) {
+    let stem = name.trim_end_matches(|letter: char| letter.is_ascii_digit());
+    (name[stem.len()..].parse().ok(), stem)
+}
+
+/// `db-3` of `https://db-3.db:2380`.
+fn host_label(member: &Member) -> &str {
+    let url = member.peer_ur_ls.first().map_or("", String::as_str);
+    let address = url.split_once("://").map_or(url, |(_, address)| address);
+    address.split(['.', ':']).next().unwrap_or_default()
 }
 
 fn title(member: &Member) -> String {
@@ -147,11 +174,24 @@ fn title(member: &Member) -> String {
 mod tests {
     use super::*;
 
+    fn member(name: &str, host: &str) -> Member {
+        let peer_ur_ls = vec![format!("https://{host}:2380")];
+        Member { name: name.to_owned(), peer_ur_ls, ..Member::default() }
+    }
+
     #[test]
     fn the_highest_numbers_leave_first() {
-        let named = |name: &str| Member { name: name.to_owned(), ..Member::default() };
-        let mut members = ["db-10", "", "db-9", "main", "db-0"].map(named);
-        members.sort_by(|one, other| rank(one).cmp(&rank(other)));
-        assert_eq!(members.map(|member| member.name), ["main", "db-0", "db-9", "db-10", ""]);
+        let members = ["db-10", "", "db-9", "main", "db-0"].map(|name| member(name, "db-1.db"));
+        let names = in_order(members.to_vec(), 3).unwrap().into_iter().map(|member| member.name);
+        assert_eq!(names.collect::<Vec<_>>(), ["main", "db-0", "", "db-9", "db-10"]);
+    }
+
+    #[test]
+    fn a_member_without_a_number_stops_the_removal() {
+        let members =
+            vec![member("n1", "10.0.0.1"), member("", "10.0.0.2"), member("n3", "10.0.0.3")];
+        let refusal = in_order(members.clone(), 2).unwrap_err();
+        assert!(matches!(refusal, CommandError::Refused(why) if why.contains("10.0.0.2")));
+        assert!(in_order(members, 3).is_ok());
     }
 }

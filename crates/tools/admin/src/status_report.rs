@@ -107,6 +107,7 @@ pub async fn collect(access: &ClientAccess, endpoints: &[String]) -> Result<Stat
 /// seconds if something is wrong.
 pub async fn diagnose(access: &ClientAccess, endpoints: &[String]) -> Result<StatusReport, String> {
     let mut status = collect(access, endpoints).await?;
+    refuse_other_clusters(access, endpoints, &status).await?;
     // All at once, so that their positions in the logs can be compared.
     let mut asking = JoinSet::new();
     for (place, member) in status.members.iter().enumerate().filter(|(_, one)| one.answered()) {
@@ -127,6 +128,32 @@ pub async fn diagnose(access: &ClientAccess, endpoints: &[String]) -> Result<Sta
         }
     }
     Ok(status)
+}
+
+/// Fails if one of the endpoints lists none of these members.
+async fn refuse_other_clusters(
+    access: &ClientAccess,
+    endpoints: &[String],
+    status: &StatusReport,
+) -> Result<(), String> {
+    let is_listed =
+        |url: &String| status.members.iter().any(|it| it.endpoint == host_and_port(url));
+    let mut asking = JoinSet::new();
+    for endpoint in endpoints.iter().filter(|url| endpoints.len() > 1 && !is_listed(url)) {
+        let (access, endpoint) = (access.without_need_of_majority(), [endpoint.clone()]);
+        asking.spawn(async move {
+            let listed = first_answering(&access, &endpoint, TIMEOUT).await.ok()?.1;
+            Some((endpoint, listed))
+        });
+    }
+    let is_own = |it: &Member| status.members.iter().any(|own| own.id == format!("{:x}", it.id));
+    for ([endpoint], listed) in asking.join_all().await.into_iter().flatten() {
+        if !listed.iter().any(is_own) {
+            let own: Vec<&str> = status.members.iter().map(|it| it.endpoint.as_str()).collect();
+            return Err(format!("{endpoint} belongs to another cluster than {}", own.join(", ")));
+        }
+    }
+    Ok(())
 }
 
 /// Older versions and etcd have no report.

@@ -67,7 +67,7 @@ remove_surplus_nodes() {
     local members voters number
     members=$(member_numbers) || fail "No node was removed, because the members could not be listed."
     [[ $(surplus <<<"$members") ]] || return 0
-    # The command counts nodes and begins with the learners, so it would otherwise keep a wrong one.
+    # The command counts nodes, so it would keep a wrong one in place of a node that is not a member.
     voters=$(member_numbers .voter)
     for ((number = 0; number < REPLICAS; number++)); do
         has "$voters" "$number" || fail "$RELEASE-$number does not vote yet. Let it join before others leave."
