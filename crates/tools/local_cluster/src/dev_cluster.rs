@@ -463,7 +463,7 @@ impl DevCluster<'_> {
             self.tell_proxies();
             self.restart_due();
             if !self.any_runs() && self.restart_at.iter().all(Option::is_none) {
-                let again = self.guide().again();
+                let again = self.again();
                 return Err(format!("all nodes have ended; this starts them again:\n  {again}"));
             }
         }
@@ -615,6 +615,12 @@ impl DevCluster<'_> {
         }
     }
 
+    /// The command that starts this cluster again.
+    fn again(&self) -> String {
+        let outside = self.plan.outside.as_ref().map(OutsideListeners::dev_options);
+        self.guide().again() + &outside.unwrap_or_default()
+    }
+
     /// Suggestions for the next commands.
     fn hints(&self, report: &StatusReport) -> String {
         let guide = self.guide();
@@ -690,7 +696,7 @@ impl DevCluster<'_> {
             }
         }
         if !self.plan.json {
-            let again = self.guide().again();
+            let again = self.again();
             say(&format!(
                 "\nStopped. This starts the cluster again, with all its data:\n  {again}"
             ));

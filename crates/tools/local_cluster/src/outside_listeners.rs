@@ -24,6 +24,14 @@ pub struct OutsideListeners {
 }
 
 impl OutsideListeners {
+    /// The options of `quorate dev` that ask for these listeners, each after a space.
+    pub(crate) fn dev_options(&self) -> String {
+        let host = self.advertised_host.iter().map(|host| format!(" --advertise-host {host}"));
+        let named =
+            self.named.iter().map(|(name, host)| format!(" --named-listener {name}={host}"));
+        format!(" --listen {}{}", self.address, host.chain(named).collect::<String>())
+    }
+
     /// Options of `quorate start` that replace the member's own.
     pub(crate) fn options(&self, member: &MemberAddresses) -> Vec<String> {
         let (host, mut options) = (self.host(), Vec::new());
