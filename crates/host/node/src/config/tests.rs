@@ -124,7 +124,7 @@ fn contradictions_are_refused_in_one_sentence() {
         ("initial-cluster = 'default'", "it should look like name=host:port"),
         ("initial-cluster = 'default=a:0,b=b:1'", "needs a fixed peer port"),
         ("initial-cluster-state = 'existing'", "but initial-cluster is not set"),
-        ("initial-cluster-state = 'old'", "it should be new or existing"),
+        ("initial-cluster-state = 'old'", "it should be new, existing or auto"),
         ("watch-progress-notify-interval = '5'", "watch-progress-notify-interval is \"5\""),
         ("heartbeat-ms = 600", "election-ms must be at least twice heartbeat-ms"),
         ("heartbeat-ms = 0", "heartbeat-ms must not be 0"),

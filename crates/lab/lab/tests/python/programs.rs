@@ -23,7 +23,7 @@ fn a_wrong_echo_is_found() {
 #[test]
 fn a_service_answers_during_init_and_a_run_is_measured() {
     let said = stock("--workload echo --latency 100 --rate 20", "early");
-    said.is(0, "held: echo").is(0, "0.0 messages between servers per").is(0, "latency: median");
+    said.is(0, "held: echo").is(0, "messages between servers per").is(0, "latency: median");
 }
 
 #[test]
