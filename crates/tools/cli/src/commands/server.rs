@@ -22,8 +22,8 @@ pub(super) fn run(binary: &dyn Binary, options: ServerOptions) -> Result<(), Fai
     let Some(kept) = &options.db_filename else {
         let passing = own_directory()?;
         let result = serve(binary, &options, &passing);
-        // If this fails, the next start removes it.
-        drop(std::fs::remove_dir_all(&passing));
+        // A merge of the engine may still add a file. What is left, the next start removes.
+        let _ = (0..3).any(|_| std::fs::remove_dir_all(&passing).is_ok());
         return result;
     };
     serve(binary, &options, kept)
