@@ -381,7 +381,7 @@ fn a_join_that_cannot_work_says_so_in_one_line() {
     assert!(said.contains("at which no other machine can reach this node"), "{said}");
     let list = world.list(&[1, 9]);
     let said = refused(&["--from", &from, "--initial-cluster", &list], 2);
-    assert!(said.contains("leave initial-cluster out"), "{said}");
+    assert!(said.contains("initial-cluster does not list this node"), "{said}");
     // The command fails at once and leaves nothing behind.
     let ports = [world.etcd(9), world.peer(9), world.port(9, 2)];
     let own = ["--etcd", &ports[0], "--peer", &ports[1], "--admin", &ports[2]];

@@ -153,15 +153,6 @@ pub(super) fn without_addresses(problem: &str) -> String {
     Vec::from_iter(words).join(" ")
 }
 
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn a_reported_problem_has_no_url() {
-        let problem = "PUT https://me:secret@store.example/bucket/cut failed: refused";
-        assert_eq!(super::without_addresses(problem), "PUT <address> failed: refused");
-    }
-}
-
 /// Rejects an archive in this node's own S3 service: it would be lost together with the cluster.
 pub(crate) fn check_store_is_elsewhere(config: &NodeConfig) -> Result<(), String> {
     let Some(Location::Bucket { endpoint, .. }) = config.archive.as_ref().map(|it| &it.location)
@@ -180,5 +171,14 @@ pub(crate) fn check_store_is_elsewhere(config: &NodeConfig) -> Result<(), String
              with the cluster: set archive-endpoint to another store"
         )),
         false => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_reported_problem_has_no_url() {
+        let problem = "PUT https://me:secret@store.example/bucket/cut failed: refused";
+        assert_eq!(super::without_addresses(problem), "PUT <address> failed: refused");
     }
 }

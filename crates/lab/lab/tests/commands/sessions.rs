@@ -12,8 +12,9 @@ fn a_bug_is_found_shrunk_replayed_and_switched_off() {
     let said = lab(here, 1, "break raft vote-before-sync --seconds 600");
     assert!(said.contains("broken: agreement.") && said.contains("shrunk to"), "{said}");
     assert!(fs::read_to_string(here.join("vote-before-sync.html")).unwrap().contains("VoteReply"));
-    let first_line = said.lines().next().unwrap();
-    assert!(lab(here, 1, "replay vote-before-sync.run").contains(first_line));
+    // The first such line is about the run before it was shrunk.
+    let verdict = said.lines().rfind(|line| line.starts_with("broken: ")).unwrap();
+    assert!(lab(here, 1, "replay vote-before-sync.run").contains(verdict));
     assert!(lab(here, 0, "replay vote-before-sync.run --without-bug").contains("held: agreement"));
 }
 
