@@ -85,7 +85,10 @@ pub(in crate::suites) fn subscribers(context: &Context, tally: &mut Tally) {
     let told = jars.and_then(|jars| {
         let initdb = from_conda_forge(&context.target.join("ci"), "postgresql=18", "initdb")?;
         let both = format!("{}:{}", jars.display(), initdb.with_file_name("").display());
-        run_program(context, tally, "subscribers.py", "subscribers", both.as_ref())
+        // On a slow machine, three subscribers need over ten minutes for a million rows.
+        let mut checks = python_program_within(context, "healing", "subscribers.py", "1800")?;
+        checks.arg(both).arg(context.binary());
+        told(tally, "healing", checks.arg(context.scratch("healing-subscribers")?).arg(FIRST_PORT))
     });
     if let Err(why) = told {
         tally.fail("healing: subscribers runs to its end", &why);
