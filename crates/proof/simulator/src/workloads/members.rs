@@ -70,6 +70,10 @@ impl Workload for Members {
         } else {
             drawn.remove(&Feature::SELF_JOINS);
         }
+        if drawn.contains(&Feature::ARCHIVE) {
+            // A restored cluster takes the machines on which applicants wait, at other addresses.
+            drawn.remove(&Feature::SELF_JOINS);
+        }
         if drawn.contains(&Feature::OPERATOR) || drawn.contains(&Feature::MEMBERSHIP) {
             // A member that lost its disk or that joins already weakens the quorum: no other may
             // rot.
