@@ -1,4 +1,4 @@
-//! Lease Watch: ends the lease of a slot that nobody renews, whatever its holder's clock said.
+//! Lease Watch: ends a slot's lease once this member has seen it unrenewed for a lease's length.
 //!
 //! A lease names its end by the wall clock of its holder. If that clock was hours ahead when its
 //! node failed, the slot would stay taken for hours. So each member also times what it sees.
