@@ -85,6 +85,9 @@ pub(crate) trait MemberDirectory: Send + Sync {
     fn feature_level(&self) -> u32;
     /// Whether the member was removed from the cluster.
     fn is_removed(&self, member: NodeId) -> bool;
+    /// The removed members that this one has known since its first start, with their addresses,
+    /// unless a member has that address now.
+    fn vacated_addresses(&self) -> Vec<(NodeId, String)>;
     /// All members, for a caller that wants to join.
     fn members(&self) -> Vec<DiscoveredMember>;
     /// Waits until the answers above include everything that any member acknowledged before this
@@ -279,6 +282,9 @@ impl PeerNetwork {
             let (handshake_limit, acceptor) = (handshake_limit.clone(), acceptor.clone());
             tasks.spawn(accept(Arc::clone(&network), listener, handshake_limit, acceptor));
         }
+        if network.local.accepts_joins {
+            tasks.spawn(call_vacated_addresses(Arc::clone(&network)));
+        }
         let mut wanted = network.wanted.subscribe();
         let mut callers: BTreeMap<NodeId, AbortHandle> = BTreeMap::new();
         loop {
@@ -465,6 +471,22 @@ async fn knock(network: Arc<Network>, id: NodeId) {
             Err(error) if error.is_out_of_turn() => {}
             Err(error) => report(&network, &peer, &error),
             Ok(_) => report(&network, &peer, &handshake::failed("it answered out of turn")),
+        }
+        tokio::time::sleep(KNOCK_INTERVAL).await;
+    }
+}
+
+/// Keeps calling where removed members were. An empty node there may list only removed members,
+/// such as itself, and would found a second cluster. A call tells it of this one.
+async fn call_vacated_addresses(network: Arc<Network>) {
+    let mut calls = JoinSet::new();
+    loop {
+        while calls.try_join_next().is_some() {}
+        for (id, address) in network.directory.vacated_addresses() {
+            if network.peer(id).is_none() {
+                let network = Arc::clone(&network);
+                calls.spawn(async move { drop(call(&network, id, Some(&address)).await) });
+            }
         }
         tokio::time::sleep(KNOCK_INTERVAL).await;
     }

@@ -29,6 +29,10 @@ struct Known {
 }
 
 impl MemberDirectory for Known {
+    fn vacated_addresses(&self) -> Vec<(NodeId, String)> {
+        Vec::new()
+    }
+
     fn founders(&self) -> Vec<(NodeId, String)> {
         Vec::new()
     }

@@ -47,6 +47,12 @@ impl MemberDirectory for ConsistentCoreDirectory {
         self.handle.shared.member_list.borrow().removed.contains(&member)
     }
 
+    fn vacated_addresses(&self) -> Vec<(NodeId, String)> {
+        let taken: Vec<String> = self.members().into_iter().flat_map(|it| it.addresses).collect();
+        let is_vacated = |it: &&KnownMember| self.is_removed(it.id) && !taken.contains(&it.address);
+        self.known.iter().filter(is_vacated).map(|it| (it.id, it.address.clone())).collect()
+    }
+
     fn members(&self) -> Vec<DiscoveredMember> {
         let discovered = |ListedMember { member, learner }: &ListedMember| DiscoveredMember {
             id: member.id,

@@ -59,6 +59,10 @@ impl Workload for Members {
         }
     }
 
+    fn on_refounded(&self, world: &mut World, _: &archive::Cut) {
+        applicants::on_refounded(world);
+    }
+
     fn check_settled(&self, world: &mut World) -> Result<(), Violation> {
         applicants::check_settled(world)
     }
@@ -68,10 +72,6 @@ impl Workload for Members {
             // One of them at a time.
             drawn.remove(&Feature::MEMBERSHIP);
         } else {
-            drawn.remove(&Feature::SELF_JOINS);
-        }
-        if drawn.contains(&Feature::ARCHIVE) {
-            // A restored cluster takes the machines on which applicants wait, at other addresses.
             drawn.remove(&Feature::SELF_JOINS);
         }
         if drawn.contains(&Feature::OPERATOR) || drawn.contains(&Feature::MEMBERSHIP) {

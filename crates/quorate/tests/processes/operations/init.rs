@@ -175,6 +175,36 @@ fn nodes_found_replace_themselves_join_and_leave() {
 
 #[test]
 #[ignore = "processes"]
+fn a_removed_founder_that_lists_only_itself_founds_no_second_cluster() {
+    let offset = free_offset(1);
+    let scratch = Scratch::new("init-removed-founder");
+    let here = scratch.0.as_path();
+    init(here, &format!("--offset {offset} 127.0.10.1"));
+    let file = |name: &str| here.join(name).join("quorate.toml");
+    let start = |name: &str| start(&["--config", &file(name).display().to_string()]);
+    let access = format!("--cacert {}", here.join("operator/ca.pem").display());
+    let password = std::fs::read_to_string(here.join("operator/root-password")).expect("a file");
+    let at = |host: u8| {
+        Terminal::at(&format!("127.0.10.{host}:{}", 2379 + offset))
+            .as_user("root", password.trim_end())
+    };
+    let (mut first, alone) = (start("n1"), std::fs::read(file("n1")).expect("it was written"));
+    at(1).eventually(&format!("put greeting hello {access}"));
+    init(here, "--add 127.0.10.2");
+    let mut second = start("n2");
+    second.line_with("this member votes in every group");
+    at(2).eventually(&format!("member remove n1 {access}"));
+    first.wait();
+
+    std::fs::remove_dir_all(here.join("n1/data")).expect("it was made");
+    std::fs::write(file("n1"), alone).expect("it is writable");
+    let mut first = start("n1");
+    assert!(first.line_with("ing cluster ").contains("joining cluster"));
+    assert!(at(1).eventually(&format!("get greeting {access}")).contains("hello"));
+}
+
+#[test]
+#[ignore = "processes"]
 fn a_secure_dev_cluster_that_listens_on_the_network_begins_closed() {
     let offset = free_offset(1);
     let scratch = Scratch::new("init-dev");

@@ -39,6 +39,8 @@ pub(super) struct Applicants {
     by_slot: BTreeMap<Slot, Applying>,
     /// Numbers all rounds, so that late events are dropped.
     rounds: u64,
+    /// The peer addresses of a restored cluster's founders, which their machines keep.
+    restored: BTreeMap<Slot, String>,
 }
 
 struct Applying {
@@ -57,7 +59,11 @@ pub(super) fn address(slot: Slot) -> String {
     format!("n{:x}:2380", slot + 1)
 }
 
-pub(super) fn settings(slot: Slot, founders: usize) -> ApplicantSettings {
+pub(super) fn settings(
+    slot: Slot,
+    founders: usize,
+    address: impl Fn(Slot) -> String,
+) -> ApplicantSettings {
     let listed = (0..founders).chain((slot >= founders).then_some(slot));
     ApplicantSettings {
         name: format!("n{slot}"),
@@ -66,6 +72,20 @@ pub(super) fn settings(slot: Slot, founders: usize) -> ApplicantSettings {
         hash: if slot < founders { 0 } else { slot as u64 },
         feature_level: LEVEL,
         founders_max: founders,
+    }
+}
+
+/// A restore takes all machines, so the applicants on them end.
+pub(super) fn on_refounded(world: &mut World) {
+    let founders = world.nodes.iter().enumerate().filter(|(_, node)| !node.vacant);
+    let restored = founders.map(|(slot, it)| (slot, it.config.member.peer_addresses[0].clone()));
+    world.applicants().restored = restored.collect();
+    world.applicants().by_slot.clear();
+}
+
+impl Applicants {
+    fn address(&self, slot: Slot) -> String {
+        self.restored.get(&slot).cloned().unwrap_or_else(|| address(slot))
     }
 }
 
@@ -91,7 +111,9 @@ impl World {
             if slot + 1 == self.swarm.nodes || self.applicants().by_slot.contains_key(&slot) {
                 continue;
             }
-            if !self.nodes[slot].vacant && self.rng.flip() && self.can_do_without(slot) {
+            // Only running members tell which groups need this one.
+            let runs = self.nodes.iter().any(|node| node.is_up());
+            if !self.nodes[slot].vacant && self.rng.flip() && runs && self.can_do_without(slot) {
                 self.lose_disk(slot);
             }
             self.start_applicant(slot);
@@ -102,8 +124,10 @@ impl World {
 
     fn start_applicant(&mut self, slot: Slot) {
         let (id, now) = (self.judges.tenants.draw_id(), Monotonic(self.heap.now().0));
+        let (founders, applicants) = (self.swarm.nodes, self.applicants());
+        let settings = settings(slot, founders, |slot| applicants.address(slot));
         let applying = Applying {
-            applicant: Applicant::new(id, settings(slot, self.swarm.nodes), now),
+            applicant: Applicant::new(id, settings, now),
             is_twin: !self.nodes[slot].vacant,
             round: 0,
             awaited: 0,
@@ -120,7 +144,7 @@ impl World {
 
     fn begin_probes(&mut self, slot: Slot) {
         let connections = self.connections_to(slot);
-        let Applicants { by_slot, rounds } = self.applicants();
+        let Applicants { by_slot, rounds, .. } = self.applicants();
         let applying = by_slot.get_mut(&slot).expect("it waits for this round");
         *rounds += 1;
         let (round, addresses) = (*rounds, applying.applicant.begin_round());
@@ -129,9 +153,11 @@ impl World {
         applying.replies = addresses.iter().map(|it| (it.clone(), Err("silent".into()))).collect();
         applying.connections = connections;
         self.after(ROUND_TIME, move |world| world.end_probes(slot, round));
-        for to in (0..self.nodes.len()).filter(|to| addresses.contains(&address(*to))) {
-            let probe = probe.clone();
-            self.transmit(slot, to, move |world| world.on_probe((slot, round), to, &probe));
+        for to in 0..self.nodes.len() {
+            if addresses.contains(&self.applicants().address(to)) {
+                let probe = probe.clone();
+                self.transmit(slot, to, move |world| world.on_probe((slot, round), to, &probe));
+            }
         }
     }
 
@@ -147,8 +173,17 @@ impl World {
     fn transmit(&mut self, from: Slot, to: Slot, arrive: impl FnOnce(&mut World) + 'static) {
         if self.network.is_open(from, to) {
             let delay = self.network.delay(from, to);
-            self.after(delay, arrive);
+            self.after_unless_restored(delay, arrive);
         }
+    }
+
+    fn after_unless_restored(&mut self, delay: u64, action: impl FnOnce(&mut World) + 'static) {
+        let cluster = self.cluster;
+        self.after(delay, move |world| {
+            if world.cluster == cluster {
+                action(world);
+            }
+        });
     }
 
     fn on_probe(&mut self, (from, round): (Slot, u64), at: Slot, probe: &JoinRequest) {
@@ -217,9 +252,10 @@ impl World {
         from: Slot,
         reply: Result<JoinReply, String>,
     ) {
+        let from = self.applicants().address(from);
         let applying = self.applicants().by_slot.get_mut(&slot);
         let Some(applying) = applying.filter(|applying| applying.round == round) else { return };
-        applying.replies.insert(address(from), reply);
+        applying.replies.insert(from, reply);
         applying.awaited -= 1;
         if applying.awaited == 0 {
             self.end_probes(slot, round);
@@ -247,19 +283,21 @@ impl World {
             }
             Step::Join { .. } | Step::Wait(_) => {}
         }
-        self.after(PAUSE, move |world| world.begin_probes(slot));
+        self.after_unless_restored(PAUSE, move |world| world.begin_probes(slot));
     }
 
     fn join(&mut self, slot: Slot, id: NodeId) {
         self.applicants().by_slot.remove(&slot);
         self.marks.reach(Mark::JoinedByItself);
         self.move_in(slot, id);
+        let address = self.applicants().address(slot);
         let member = &mut self.nodes[slot].config.member;
-        (member.name, member.peer_addresses) = (format!("n{slot}"), vec![address(slot)]);
+        (member.name, member.peer_addresses) = (format!("n{slot}"), vec![address]);
     }
 
     fn send_change(&mut self, slot: Slot, to: &str, request: JoinRequest) {
-        let to = (0..self.nodes.len()).find(|it| address(*it) == to).expect("it has replied");
+        let to = (0..self.nodes.len()).find(|it| self.applicants().address(*it) == to);
+        let to = to.expect("it has replied");
         let change = match request.action {
             JoinAction::Remove(id) => {
                 self.check_not_running(slot, id);
@@ -289,8 +327,9 @@ impl World {
     /// A member that was connected to a replying one during the whole round was running.
     fn check_not_running(&mut self, slot: Slot, removed: NodeId) {
         let (now, is_here) = (self.connections_to(slot), self.slot_of(removed) == Some(slot));
-        let Applying { connections, replies, .. } = &self.applicants().by_slot[&slot];
-        let has_replied = |other| matches!(replies.get(&address(other)), Some(Ok(_)));
+        let applicants = &*self.applicants();
+        let Applying { connections, replies, .. } = &applicants.by_slot[&slot];
+        let has_replied = |other| matches!(replies.get(&applicants.address(other)), Some(Ok(_)));
         let lasted = |it: &(&Slot, &u64)| now.get(it.0) == Some(it.1) && has_replied(*it.0);
         if let Some((other, _)) = connections.iter().find(lasted).filter(|_| is_here) {
             let detail = format!("{removed} is connected to node {}", other + 1);

@@ -62,7 +62,7 @@ impl Machines {
         let machine = |at: usize| Machine {
             id: NodeId(at as u64 + 1),
             founding: None,
-            applicant: Applicant::new(NodeId(at as u64 + 1), settings(at, count), Monotonic(0)),
+            applicant: Applicant::new(NodeId(at as u64 + 1), settings(at, count, address), Monotonic(0)),
             round: 0,
             awaited: 0,
             replies: JoinReplies::new(),
@@ -152,7 +152,7 @@ impl Machines {
     }
 
     fn restart(&mut self, at: usize, loses_disk: bool) {
-        let (settings, now) = (settings(at, self.all.len()), Monotonic(self.heap.now().0));
+        let (settings, now) = (settings(at, self.all.len(), address), Monotonic(self.heap.now().0));
         let machine = &mut self.all[at];
         if loses_disk {
             self.next_id += 1;
