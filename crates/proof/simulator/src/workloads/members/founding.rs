@@ -62,7 +62,11 @@ impl Machines {
         let machine = |at: usize| Machine {
             id: NodeId(at as u64 + 1),
             founding: None,
-            applicant: Applicant::new(NodeId(at as u64 + 1), settings(at, count, address), Monotonic(0)),
+            applicant: Applicant::new(
+                NodeId(at as u64 + 1),
+                settings(at, count, address),
+                Monotonic(0),
+            ),
             round: 0,
             awaited: 0,
             replies: JoinReplies::new(),
