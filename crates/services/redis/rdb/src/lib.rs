@@ -23,5 +23,5 @@ pub use error::{Error, Problem, shown};
 pub use file::{FileReader, Key, Place, Record, opcode};
 pub use input::Source;
 pub use item::{Id, Item, StreamMarks, Text};
-pub use payload::{FOOTER_BYTES, Payload, put_length, put_text, seal};
+pub use payload::{FOOTER_BYTES, HASH_WITH_TTLS, Payload, put_length, put_text, seal};
 pub use value::Dialect;

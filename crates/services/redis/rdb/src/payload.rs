@@ -14,6 +14,10 @@ use crate::value::{self, Dialect};
 pub const FOOTER_BYTES: usize = 10;
 /// The version that [`seal`] states. Every Redis from 5.0 on takes it.
 const WRITTEN_VERSION: u16 = 9;
+/// That of Redis 7.4, which is the first to have the TTLs of hash fields.
+const FIELD_TTLS_VERSION: u16 = 12;
+/// The type of a hash with such TTLs.
+pub const HASH_WITH_TTLS: u8 = 24;
 
 pub struct Payload<'a> {
     input: Input<'a>,
@@ -81,7 +85,8 @@ pub fn put_text(out: &mut Vec<u8>, text: &[u8]) {
 /// Makes a payload of data.
 #[must_use]
 pub fn seal(mut data: Vec<u8>) -> Vec<u8> {
-    data.extend(WRITTEN_VERSION.to_le_bytes());
+    let has_field_ttls = data.first() == Some(&HASH_WITH_TTLS);
+    data.extend(if has_field_ttls { FIELD_TTLS_VERSION } else { WRITTEN_VERSION }.to_le_bytes());
     data.extend(checksum(0, &data).to_le_bytes());
     data
 }

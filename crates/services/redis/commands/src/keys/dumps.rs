@@ -47,6 +47,13 @@ fn load(state: &State<'_>, value: Value) -> Result<Loaded> {
     Ok(match structure.kind {
         Kind::List => Loaded::List(lists::all(state, &structure)?),
         Kind::Set => Loaded::Set(all(&structure)?.into_iter().map(|(member, _)| member).collect()),
+        Kind::Hash if field_deadlines::has_any(&structure) => {
+            let dated = all(&structure)?.into_iter().map(|(field, value)| {
+                let date = field_deadlines::date_of(state, &structure, &field)?;
+                Ok((field, value, date))
+            });
+            Loaded::HashWithTtls(dated.collect::<Result<_>>()?)
+        }
         Kind::Hash => Loaded::Hash(
             all(&structure)?.into_iter().flat_map(|(field, value)| [field, value]).collect(),
         ),

@@ -1,11 +1,11 @@
 //! The payloads of DUMP and RESTORE. The plainest form of each type is written, which all versions
-//! of Redis read. Not here: the encodings that are read (`rdb`).
+//! of Redis read that have its features. Not here: the encodings that are read (`rdb`).
 
 use crate::data_types::sorted_sets::Scored;
 use crate::failure::{Result, refuse};
 use crate::limits::RESTORED_BYTES_MAX;
 use bytes::Bytes;
-use rdb::{Item, Payload, Problem, opcode, put_length, put_text, seal};
+use rdb::{HASH_WITH_TTLS, Item, Payload, Problem, opcode, put_length, put_text, seal};
 use std::ops::ControlFlow;
 
 pub(crate) enum Loaded {
@@ -14,6 +14,8 @@ pub(crate) enum Loaded {
     Set(Vec<Bytes>),
     /// Fields and values in turn.
     Hash(Vec<Bytes>),
+    /// Fields with their values, and the dates at which some of them expire.
+    HashWithTtls(Vec<(Bytes, Bytes, Option<u64>)>),
     SortedSet(Vec<Scored>),
 }
 
@@ -32,6 +34,17 @@ pub(crate) fn write(value: &Loaded) -> Bytes {
         Loaded::List(values) => texts(1, values, values.len()),
         Loaded::Set(members) => texts(2, members, members.len()),
         Loaded::Hash(pairs) => texts(4, pairs, pairs.len() / 2),
+        Loaded::HashWithTtls(fields) => {
+            let earliest = fields.iter().filter_map(|field| field.2).min().unwrap_or(0);
+            out.push(HASH_WITH_TTLS);
+            out.extend(earliest.to_le_bytes());
+            put_length(&mut out, fields.len() as u64);
+            for (field, value, date) in fields {
+                put_length(&mut out, date.map_or(0, |date| date - earliest + 1));
+                put_text(&mut out, field);
+                put_text(&mut out, value);
+            }
+        }
         Loaded::SortedSet(members) => {
             out.push(5);
             put_length(&mut out, members.len() as u64);

@@ -46,6 +46,19 @@ fn fields_keep_their_deadlines_unless_these_have_passed() {
 }
 
 #[test]
+fn a_dump_has_the_deadlines_of_fields() {
+    let mut server = Server::new();
+    restore(&mut server, "restore h 0", bytes(HASHES[0]), 1_000_000);
+    let dump = Program { wall_ms: 1_000_000, watched: vec![], calls: vec![call("dump h")] };
+    let Answer::Text(payload) = server.answer(&dump) else { panic!("it exists") };
+    assert_eq!(restore(&mut server, "restore copy 0", payload.into(), 1_000_000), Answer::OK);
+    server.expect(&[
+        ("hgetall copy", "{a 1, b 2, c 3}"),
+        ("hpexpiretime copy fields 3 a b c", "[4000000000000 5000000000000 -1]"),
+    ]);
+}
+
+#[test]
 fn a_stream_keeps_its_groups_and_pending_entries() {
     let mut server = Server::new();
     server.call("set s other");

@@ -124,6 +124,15 @@ fn find(state: &State<'_>, hash: &Structure, field: &[u8]) -> Result<Option<(u64
     }
 }
 
+pub(crate) fn has_any(hash: &Structure) -> bool {
+    hash.first > 0
+}
+
+/// The date at which a field expires.
+pub(crate) fn date_of(state: &State<'_>, hash: &Structure, field: &[u8]) -> Result<Option<u64>> {
+    Ok(find(state, hash, field)?.map(|(_, date)| date))
+}
+
 /// Ends the deadline of a field, if it has one.
 pub(crate) fn clear(state: &mut State<'_>, hash: &mut Structure, field: &[u8]) -> Result<bool> {
     let Some((deadline_ms, _)) = find(state, hash, field)? else { return Ok(false) };

@@ -244,7 +244,7 @@ fn claim(state: &mut State<'_>, call: &[Bytes]) -> Result<Answer> {
             Some(known) if now.saturating_sub(known.delivered_ms) < least => continue,
             Some(known) => known,
             None if !claim.is_forced => continue,
-            None => Pending { id, delivered_ms: now, deliveries: 0, consumer: Bytes::new() },
+            None => Pending { id, delivered_ms: now, deliveries: 1, consumer: Bytes::new() },
         };
         let both = (&mut group, &mut consumer);
         match entry(state, &stream, id)? {
