@@ -140,7 +140,7 @@ fn check(request: &StartBatchOperationRequest) -> Result<(BatchOperationType, &s
 fn check_attributes(work: &Work<'_>, request: &StartBatchOperationRequest) -> Result<()> {
     let registered = namespaces::find(work, &request.namespace)?.search_attributes;
     let filter = filter_of(request)?;
-    if let Some(why) = attributes::unfilled(&filter, &registered) {
+    if let Some(why) = attributes::objection(&filter, &registered) {
         return invalid(why);
     }
     for name in filter.absences(true) {

@@ -716,9 +716,9 @@ fn filter_of_runs(
     text: &str,
 ) -> Result<(Filter, Option<String>)> {
     let (filter, group) = filter_of(text)?;
-    // Few filters name such an attribute, so the others do not read the namespace again.
-    if attributes::unfilled(&filter, &BTreeMap::new()).is_some()
-        && let Some(why) = attributes::unfilled(&filter, &search_attributes(reader, namespace)?)
+    frame::grant(READ_FUEL);
+    if filter != Filter::All
+        && let Some(why) = attributes::objection(&filter, &search_attributes(reader, namespace)?)
     {
         return Err(ReadError::Refused(Refusal::new(Code::InvalidArgument, why)));
     }

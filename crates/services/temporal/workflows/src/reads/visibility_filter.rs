@@ -311,6 +311,24 @@ impl Filter {
         }
     }
 
+    /// The first attribute that is compared with a literal of another type. `example` gives a value
+    /// of an attribute's type, if that is known.
+    pub(crate) fn find_mistyped(&self, example: &impl Fn(&str) -> Option<Value>) -> Option<&str> {
+        let (name, literals) = match self {
+            Filter::All | Filter::Is(_, Test::Null | Test::BeginsWith(_)) => return None,
+            Filter::And(parts) | Filter::Or(parts) => {
+                return parts.iter().find_map(|part| part.find_mistyped(example));
+            }
+            Filter::Not(part) => return part.find_mistyped(example),
+            Filter::Is(name, Test::OneOf(all)) => (name, &all[..]),
+            Filter::Is(name, Test::Equal(one) | Test::Less(one) | Test::Greater(one)) => {
+                (name, std::slice::from_ref(one))
+            }
+        };
+        let example = example(name)?;
+        literals.iter().any(|literal| compared(&example, literal).is_none()).then_some(name)
+    }
+
     /// The attributes whose absence can give the filter this result.
     pub(crate) fn absences(&self, result: bool) -> Vec<&str> {
         match self {

@@ -30,11 +30,24 @@ const UNFILLED: [&str; 12] = [
     "TemporalWorkflowVersioningBehavior",
 ];
 
-/// Why a filter of runs is rejected, if it names an attribute that nothing fills.
-pub(crate) fn unfilled(filter: &Filter, registered: &BTreeMap<String, i32>) -> Option<String> {
-    let name =
-        filter.find_name(&|name| UNFILLED.contains(&name) && !registered.contains_key(name))?;
-    Some(format!("invalid query: the search attribute {name} is not supported"))
+/// Why a filter of runs is rejected: it names an attribute that nothing fills, or compares a
+/// registered one with a value of another type.
+pub(crate) fn objection(filter: &Filter, registered: &BTreeMap<String, i32>) -> Option<String> {
+    let is_unfilled = |name: &str| UNFILLED.contains(&name) && !registered.contains_key(name);
+    if let Some(name) = filter.find_name(&is_unfilled) {
+        return Some(format!("invalid query: the search attribute {name} is not supported"));
+    }
+    let kind = |name: &str| Type::try_from(*registered.get(name)?).ok();
+    let name = filter.find_mistyped(&|name| match kind(name)? {
+        Type::Text | Type::Keyword | Type::KeywordList => Some(Value::Text(String::new())),
+        Type::Int => Some(Value::Integer(0)),
+        Type::Double => Some(Value::Number(0.0)),
+        Type::Bool => Some(Value::Flag(false)),
+        Type::Datetime => Some(Value::Date(0)),
+        Type::Unspecified => None,
+    })?;
+    let kind = type_name(kind(name)?);
+    Some(format!("invalid query: invalid value for search attribute {name} of type {kind}"))
 }
 
 /// Names the types of attributes that the namespace knows, as far as their author has not. SDKs

@@ -169,6 +169,20 @@ fn a_search_for_an_attribute_that_nothing_fills_is_rejected() {
     assert_eq!(server.count("BuildIds = 'unversioned'"), 0, "the application fills it");
 }
 
+#[test]
+fn a_search_with_a_value_of_another_type_is_rejected() {
+    let mut server = Server::new();
+    for (name, kind) in [("N", Type::Int), ("B", Type::Bool), ("D", Type::Datetime)] {
+        register(&mut server, name, kind);
+    }
+    for query in ["N = 'many'", "N = 1 OR NOT (B = 7)", "D > 'soon'", "N IN (1, 'x')"] {
+        let found = reading::count(&server.reader(), "default", query, &|| true);
+        let Err(ReadError::Refused(refusal)) = found else { panic!("{query}: {found:?}") };
+        assert!(refusal.text.contains("invalid value for search attribute"), "{}", refusal.text);
+    }
+    assert_eq!(server.count("N < 1.5 AND B = true AND D > '2026-01-01T00:00:00Z' AND X = 1"), 0);
+}
+
 /// Temporal's command line reads the block of ids without a check.
 #[test]
 fn the_legacy_status_of_a_queue_has_its_backlog_and_a_block_of_ids() {
