@@ -25,7 +25,7 @@ use status::Status;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
-use store::{Engine, Kind, StoreLimits};
+use store::{Engine, Flushed, Kind, StoreLimits};
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
@@ -253,8 +253,10 @@ async fn flush_cuts(engine: &dyn Engine, status: &Status) -> String {
         sleep(POLL_INTERVAL).await;
         let ((cut, since), now) = (status.cut_since(), monotonic_now());
         if cut != flushed && (now >= next_flush || now.since(since) >= QUIET_TIME) {
-            if let Err(error) = engine.flush_if_room() {
-                return error.to_string();
+            match engine.flush_if_room() {
+                Ok(Flushed::Yes) => status.on_flushed(cut),
+                Ok(_) => {}
+                Err(error) => return error.to_string(),
             }
             (flushed, next_flush) = (cut, now.after(FLUSH_INTERVAL));
         }

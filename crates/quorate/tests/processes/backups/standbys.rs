@@ -37,6 +37,10 @@ fn a_planned_promotion_moves_all_writes_and_fences_the_old_node() {
     let standby = run(start(west_port, &west_data, &following));
     east.eventually("put first 1");
     west.eventually(&format!("standby status {admin}"));
+    let give_up = std::time::Instant::now() + crate::running::TIMEOUT;
+    while west.done(&format!("standby status {admin} --json")).contains("\"durable_cut\":null") {
+        assert!(std::time::Instant::now() < give_up, "no cut becomes durable");
+    }
     drop(standby);
     west.refused(&start(west_port, &west_data, ""), "belongs to a standby");
     let _standby = run(start(west_port, &west_data, &following));

@@ -41,6 +41,9 @@ pub struct StandbyReport {
     pub cluster: String,
     /// The last cut that the node has applied.
     pub cut: Option<CutName>,
+    /// The last cut that the node has on its disk, so that it outlasts a crash.
+    #[serde(default)]
+    pub durable_cut: Option<CutName>,
     /// The node has all that the archive had this long ago. At first, the time since its start.
     pub lag_seconds: f64,
     pub problem: Option<String>,
@@ -169,7 +172,7 @@ impl Status {
         known.note_holders(standby);
         let report = &mut known.report;
         [report.standby, report.cluster] = [standby.id(), cluster].map(|id| format!("{id:016x}"));
-        report.cut = standby.reached();
+        (report.cut, report.durable_cut) = (standby.reached(), standby.reached());
         let from = report.cut.map_or("its bases".to_owned(), |cut| cut.to_string());
         tracing::info!("standby {} follows cluster {} from {from}", report.standby, report.cluster);
     }
@@ -197,6 +200,10 @@ impl Status {
     pub(super) fn cut_since(&self) -> (Option<CutName>, Monotonic) {
         let known = self.known();
         (known.report.cut, known.cut_since)
+    }
+
+    pub(super) fn on_flushed(&self, cut: Option<CutName>) {
+        self.known().report.durable_cut = cut;
     }
 
     /// Logs each change.

@@ -47,10 +47,12 @@ async fn status(nodes: &StandbyNodes) -> bool {
     if let Some(age) = reports.iter().filter_map(StandbyReport::cut_age).reduce(f64::min) {
         say(format!("data     {age:.1} s old: a failover now loses any later write"));
     }
-    for StandbyReport { name, state, cut, lag_seconds, .. } in &reports {
+    for StandbyReport { name, state, cut, durable_cut, lag_seconds, .. } in &reports {
         let state = format!("{state:?}").to_lowercase();
+        let stored = durable_cut.filter(|durable| Some(*durable) != *cut);
+        let stored = stored.map_or_default(|it| format!("; cut:{} is on its disk", it.number));
         let cut = cut.map_or("no cut".to_owned(), |cut| cut.to_string());
-        say(format!("{name:8} {state}, at {cut}, {lag_seconds:.1} s behind the archive"));
+        say(format!("{name:8} {state}, at {cut}, {lag_seconds:.1} s behind the archive{stored}"));
     }
     problems.iter().for_each(|problem| say(format!("problem  {problem}")));
     if !problems.is_empty() && reports.iter().any(|report| !report.holders.is_empty()) {
