@@ -125,7 +125,7 @@ fn measure(context: &Context, binaries: Binaries, options: &Options) -> Result<(
     let kept = kept_figures::FILE;
     if let Some(entry) = options.saved_as() {
         let figures = report::figures(&run.results, &run.figures, &machine, options);
-        kept_figures::keep(&context.root, entry, figures)?;
+        kept_figures::keep(&context.root, entry, &run.programs.quorate, figures)?;
         println!("the figures are in {kept}");
     } else {
         println!("{kept} is left alone: only --brief or a whole run of 5 rounds replaces it");

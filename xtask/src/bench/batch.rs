@@ -32,7 +32,7 @@ fn measure(context: &Context, binary: Option<PathBuf>, options: &[&str]) -> Resu
     let load_before = machine::load()?;
     let binary = super::given_or_built(context, binary)?;
     let (mut program, directory) = batch_steps::program(context, "bench.py")?;
-    run_to_end(program.arg(binary).arg(&directory).args(options))?;
+    run_to_end(program.arg(&binary).arg(&directory).args(options))?;
     println!("load average before: {load_before}");
     if options == ["--quick"] {
         return Ok(());
@@ -40,5 +40,5 @@ fn measure(context: &Context, binary: Option<PathBuf>, options: &[&str]) -> Resu
     let text = super::read(&directory.join("figures.json"))?;
     let mut figures: Value = serde_json::from_str(&text).map_err(|error| error.to_string())?;
     figures["load_before"] = load_before.into();
-    kept_figures::keep(&context.root, "batch", figures)
+    kept_figures::keep(&context.root, "batch", &binary, figures)
 }

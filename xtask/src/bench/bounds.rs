@@ -85,7 +85,7 @@ fn measure(
         if size == Size::Whole && is_measured {
             let name = format!("bounds {}", scenario.name);
             let figures = section::figures(scenario, &machine, &reports);
-            kept_figures::keep(&context.root, &name, figures)?;
+            kept_figures::keep(&context.root, &name, &programs.quorate, figures)?;
             println!("the figures are in {}\n", kept_figures::FILE);
         }
     }

@@ -34,7 +34,7 @@ fn measure(context: &Context, binary: Option<PathBuf>, options: &[&str]) -> Resu
     let load_before = machine::load()?;
     let binary = super::given_or_built(context, binary)?;
     let (mut program, directory) = interpreter(context, "bench.py", Clients::All)?;
-    run_to_end(program.arg(binary).arg(&directory).args(options))?;
+    run_to_end(program.arg(&binary).arg(&directory).args(options))?;
     println!("load average before: {load_before}");
     if !options.is_empty() {
         return Ok(());
@@ -42,5 +42,5 @@ fn measure(context: &Context, binary: Option<PathBuf>, options: &[&str]) -> Resu
     let text = super::read(&directory.join("figures.json"))?;
     let mut figures: Value = serde_json::from_str(&text).map_err(|error| error.to_string())?;
     figures["load_before"] = load_before.into();
-    kept_figures::keep(&context.root, "files", figures)
+    kept_figures::keep(&context.root, "files", &binary, figures)
 }

@@ -157,6 +157,7 @@ fn measure(
         super::kept_figures::keep(
             &context.root,
             if is_brief { "kafka-brief" } else { "kafka" },
+            &binary,
             figures,
         )?;
     }

@@ -41,7 +41,7 @@ fn measure(context: &Context, binary: Option<PathBuf>, is_quick: bool) -> Result
     let python = python_environment_in(&environment, &sources.join("requirements.txt"))?;
     let directory = super::turns::fresh_directory("scale")?;
     let mut program = Command::new(python);
-    program.arg(sources.join("bench_scale.py")).arg(binary).arg(&directory).arg(FIRST_PORT);
+    program.arg(sources.join("bench_scale.py")).arg(&binary).arg(&directory).arg(FIRST_PORT);
     program.arg(if is_quick { "0.05" } else { "1" });
     run_to_end(program.env("PYTHONPATH", context.root.join("xtask/clients/shared")))?;
     println!("load average before: {load_before}");
@@ -51,6 +51,6 @@ fn measure(context: &Context, binary: Option<PathBuf>, is_quick: bool) -> Result
     let text = super::read(&directory.join("figures.json"))?;
     let mut figures: Value = serde_json::from_str(&text).map_err(|error| error.to_string())?;
     figures["load_before"] = load_before.into();
-    kept_figures::keep(&context.root, "scale", figures)?;
+    kept_figures::keep(&context.root, "scale", &binary, figures)?;
     chart::draw_all(context)
 }

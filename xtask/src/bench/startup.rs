@@ -41,7 +41,7 @@ fn measure(context: &Context, binary: Option<PathBuf>, rounds: &str) -> Result<(
     let binary = super::given_or_built(context, binary)?;
     let (mut bench, directory) = (program(context, "bench.py")?, context.target.join("ci/startup"));
     let load_before = machine::load()?;
-    bench.arg(binary).arg(&directory).arg(rounds).args([etcd, minio, temporal]).arg(kafka);
+    bench.arg(&binary).arg(&directory).arg(rounds).args([etcd, minio, temporal]).arg(kafka);
     run_to_end(&mut bench)?;
     println!("load average before: {load_before}");
     if rounds != ROUNDS {
@@ -50,5 +50,5 @@ fn measure(context: &Context, binary: Option<PathBuf>, rounds: &str) -> Result<(
     let text = super::read(&directory.join("figures.json"))?;
     let mut figures: Value = serde_json::from_str(&text).map_err(|error| error.to_string())?;
     figures["load_before"] = load_before.into();
-    kept_figures::keep(&context.root, "startup", figures)
+    kept_figures::keep(&context.root, "startup", &binary, figures)
 }

@@ -168,7 +168,8 @@ impl Turns {
             });
             let long = if options.is_long { "-long" } else { "" };
             let brief = if options.is_brief { "-brief" } else { "" };
-            kept_figures::keep(&context.root, &format!("{}{brief}{long}", self.name), figures)?;
+            let name = format!("{}{brief}{long}", self.name);
+            kept_figures::keep(&context.root, &name, &options.binary, figures)?;
         }
         Ok(())
     }
