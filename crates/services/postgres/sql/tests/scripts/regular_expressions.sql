@@ -17,3 +17,5 @@ select regexp_replace('a:  b, c', '(?<=[:,]\s*)\w', '_', 'g') a, 'éé1' ~ '(?<=
 -- Without case, a letter matches its small and its capital form, and no other.
 select t, t ~* 's' a, t ~* '[a-z]' b, t ~* '[^s]' c, t ~* 'ſ' d, t ~* 'σ' e, t ~* 'İ' f, t ~* '[à-ᾳ]' g, t ~* '***=K' h from unnest(array['s', 'S', 'ſ', U&'\212A', 'k', 'Σ', 'ς', 'i', 'İ', 'É', 'ᾼ'] collate "C.utf8") t;
 select 'aA' ~* '^(a)\1$' a, 'aA' ~ '^(a)\1$' b, 'A.' ~* '(?q)a.' c, 'Ab' ~* '(?q)a.' d;
+-- A pattern that backtracks takes the longest match too.
+select substring('xab' from '(?<=x)(?:a|ab)'), regexp_replace('abcd abc', '(?=a)(ab|abcd|abc)', '<\1>', 'g'), substring('foobar' from '(?:f|foob)(?:oo)?\w{0,1}(?!z)'), regexp_match('aaaa', '(a|aa)\1');

@@ -143,8 +143,12 @@ fn group_number(arguments: &[Datum], at: usize) -> Result<usize> {
 /// The second argument as an expression.
 fn flagged(arguments: &[Datum], flags: &str) -> Result<Rc<Matcher>> {
     let mut options = Options::default();
-    // `g` is for the caller. The flags for POSIX's other dialects are ignored.
-    for flag in flags.chars().filter(|flag| !"gaeb".contains(*flag)) {
+    // `g` is for the caller. POSIX's extended dialect differs only in what a backslash means.
+    let is_extended = flags.contains('e') && arguments[1].as_text().contains('\\');
+    if flags.contains('b') || is_extended {
+        return Err(Error::unsupported("A regular expression in this dialect of POSIX").into());
+    }
+    for flag in flags.chars().filter(|flag| !"gae".contains(*flag)) {
         options = options.with(flag).ok_or_else(|| {
             let message = format!("invalid regular expression option: \"{flag}\"");
             Error::new(state::INVALID_PARAMETER_VALUE, message)

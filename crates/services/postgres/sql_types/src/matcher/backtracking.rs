@@ -11,7 +11,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use fancy_regex::Input;
 
 use super::translation::Translation;
-use super::{refused, too_complex};
+use super::{Length, refused, too_complex};
 use crate::error::Error;
 use crate::limits;
 use crate::work::{Meter, Result, Stop};
@@ -28,6 +28,8 @@ const UNTRACKED_GROUPS: usize = 10;
 
 pub(super) struct Backtracking {
     regex: Box<fancy_regex::Regex>,
+    /// Finds the matches instead, if the first one may not be the longest. It tries all ways.
+    longest: Option<Box<fancy_regex::Regex>>,
     /// Groups times parts of the pattern.
     tracked: usize,
 }
@@ -40,13 +42,19 @@ struct MeteredText<'a, 'm> {
 
 impl Backtracking {
     pub(super) fn new(translation: &Translation) -> Result<Self, Error> {
-        let built = fancy_regex::RegexBuilder::new(&translation.pattern)
-            .delegate_size_limit(limits::REGEX_BYTES)
-            .backtrack_limit(limits::REGEX_STEPS)
-            .build();
-        let regex = Box::new(built.map_err(|error| refused(&error.to_string()))?);
+        let build = |is_longest| {
+            let built = fancy_regex::RegexBuilder::new(&translation.pattern)
+                .delegate_size_limit(limits::REGEX_BYTES)
+                .backtrack_limit(limits::REGEX_STEPS)
+                .leftmost_longest(is_longest)
+                .build();
+            built.map(Box::new).map_err(|error| refused(&error.to_string()))
+        };
+        let regex = build(false)?;
+        let longest = (translation.length == Some(Length::Longest)).then(|| build(true));
+        let longest = longest.transpose()?;
         let groups = regex.captures_len().saturating_sub(UNTRACKED_GROUPS);
-        Ok(Self { regex, tracked: groups * translation.pieces.len().max(groups) })
+        Ok(Self { regex, longest, tracked: groups * translation.pieces.len().max(groups) })
     }
 
     /// With the whole match.
@@ -65,7 +73,8 @@ impl Backtracking {
         meter: Meter<'_>,
     ) -> Result<Option<Vec<Option<Range<usize>>>>> {
         self.search(text, meter, |text| {
-            let found = self.regex.captures_from_pos(text, start).ok()?;
+            let regex = self.longest.as_ref().unwrap_or(&self.regex);
+            let found = regex.captures_from_pos(text, start).ok()?;
             Some(found.map(|found| (0..self.groups()).map(|number| found.get(number)).collect()))
         })
     }
