@@ -37,6 +37,8 @@ pub(crate) struct LargeObject {
     /// The number, as messages name it.
     name: String,
     pub(crate) access: Access,
+    /// Each writer changes it. Only [`Purpose::Read`] finds it.
+    pub(crate) version: Option<i64>,
 }
 
 /// What the caller is about to do with an object.
@@ -54,6 +56,9 @@ impl LargeObject {
             true => statement.run(context, &[number(oid)])?.pop(),
             false => None,
         };
+        if purpose == Purpose::Write {
+            context.transaction.large_objects.forget_versions_of(oid);
+        }
         match found {
             Some(row) => Self::of_row(&row),
             None => refuse(state::UNDEFINED_OBJECT, format!("large object {oid} does not exist")),
@@ -95,11 +100,12 @@ impl LargeObject {
                 acl.grant(AclItem::parse(item.as_text()).ok_or_else(damaged)?);
             }
         }
-        Ok(Self { oid, name: oid.to_string(), access })
+        let version = row.get(3).and_then(Datum::as_int);
+        Ok(Self { oid, name: oid.to_string(), access, version })
     }
 
     pub(crate) fn securable(&self) -> Securable<'_> {
-        let Self { oid, ref name, ref access } = *self;
+        let Self { oid, ref name, ref access, .. } = *self;
         let (kind, noun) = (ObjectKind::LargeObject, "large object");
         Securable { oid, kind, noun, name, schema: None, access }
     }

@@ -123,7 +123,8 @@ fn open(context: &mut Context, arguments: &[Datum]) -> Result<Datum> {
     if is_writable {
         context.require(Privileges::UPDATE, object.securable())?;
     }
-    let descriptor = Descriptor { object: object.oid, position: 0, is_writable };
+    let version = object.version.filter(|_| !is_writable);
+    let descriptor = Descriptor { object: object.oid, position: 0, is_writable, version };
     Ok(Datum::Int(context.transaction.large_objects.open(descriptor)? as i64))
 }
 
@@ -145,10 +146,16 @@ fn writing(context: &mut Context, caller: &str, arguments: &[Datum]) -> Result<D
 }
 
 fn read(context: &mut Context, arguments: &[Datum]) -> Result<Datum> {
-    let Descriptor { object, position, .. } = *descriptor(context, arguments)?;
-    // An object that another transaction has removed must not look as if it had ended.
-    LargeObject::find(context, object, Purpose::Read)?;
+    let Descriptor { object, position, version, .. } = *descriptor(context, arguments)?;
     let bytes = pages::read(context, object, position, int(&arguments[1]).max(0).cast_unsigned())?;
+    // An object that another transaction has removed must not look as if it had ended, and a reader
+    // must not get parts of two versions.
+    let found = LargeObject::find(context, object, Purpose::Read)?;
+    if version.is_some() && version != found.version {
+        let message =
+            format!("could not serialize access due to concurrent update of large object {object}");
+        return refuse(state::SERIALIZATION_FAILURE, message);
+    }
     descriptor(context, arguments)?.position += bytes.len() as u64;
     Ok(Datum::Bytes(bytes.into()))
 }

@@ -44,6 +44,19 @@ fn a_client_calls_functions_by_their_numbers() {
 }
 
 #[test]
+fn a_reader_never_gets_parts_of_two_versions() {
+    let mut host = host();
+    let [mut reader, mut writer] = [host.connect(), host.connect()];
+    writer.query("select lo_from_bytea(7, 'aabb'), lo_create(8)", "");
+    reader.query("begin; select lo_open(7, 262144), lo_open(7, 393216)", "");
+    writer.query("select lo_put(8, 0, 'other')", "");
+    assert!(reader.query("select loread(0, 2)", "").contains("\\x6161"));
+    writer.query("select lo_put(7, 0, 'ccdd')", "");
+    assert!(reader.query("select loread(1, 2)", "").contains("\\x6363"), "a writer follows");
+    assert!(reader.query("select loread(0, 2)", "").contains("40001"));
+}
+
+#[test]
 fn no_page_outlives_its_object() {
     let mut host = host();
     let [mut remover, mut writer] = [host.connect(), host.connect()];

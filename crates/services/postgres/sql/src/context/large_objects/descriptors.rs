@@ -12,6 +12,8 @@ pub(crate) struct Descriptor {
     pub(crate) object: u32,
     pub(crate) position: u64,
     pub(crate) is_writable: bool,
+    /// The version of the object that it must read. `None` if it follows all changes.
+    pub(crate) version: Option<i64>,
 }
 
 /// By their numbers. Each run of a statement keeps a copy, to which a restart goes back.
@@ -52,6 +54,14 @@ impl Descriptors {
         self.get_mut(number)?;
         self.all_mut()[number as usize] = None;
         Ok(())
+    }
+
+    /// The transaction itself is about to change the object.
+    pub(crate) fn forget_versions_of(&mut self, object: u32) {
+        if !self.is_unused() {
+            let own = self.all_mut().iter_mut().flatten().filter(|it| it.object == object);
+            own.for_each(|descriptor| descriptor.version = None);
+        }
     }
 
     pub(crate) fn close_all_of(&mut self, object: u32) {

@@ -30,6 +30,7 @@ const TABLES: &str = "
 #[derive(Clone, Copy)]
 pub(super) enum Statement {
     Find,
+    /// It also gives the object a new version.
     Lock,
     Create,
     SetAccess,
@@ -44,8 +45,8 @@ pub(super) enum Statement {
 
 /// In the order of [`Statement`]. `OBJECTS` and `PAGES` stand for the tables.
 const TEXTS: [&str; 11] = [
-    "select oid, owner, acl from OBJECTS where oid = $1",
-    "select oid, owner, acl from OBJECTS where oid = $1 for update",
+    "select oid, owner, acl, xmin from OBJECTS where oid = $1",
+    "update OBJECTS set owner = owner where oid = $1 returning oid, owner, acl",
     "insert into OBJECTS values ($1, $2) on conflict do nothing returning oid",
     "update OBJECTS set owner = $2, acl = $3 where oid = $1",
     "update OBJECTS set comment = $2 where oid = $1",
