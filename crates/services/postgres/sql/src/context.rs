@@ -23,6 +23,7 @@ mod other_changes;
 mod past;
 pub(crate) mod prepared_records;
 mod query_snapshot;
+mod revocations;
 mod roles;
 mod run;
 mod savepoint;

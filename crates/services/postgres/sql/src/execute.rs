@@ -162,6 +162,7 @@ pub(crate) fn start_as(plan: &Plan, kind: &PlanKind, context: &mut Context) -> R
         return refuse(state::FEATURE_NOT_SUPPORTED, message);
     }
     context.check_past(&plan.resolved)?;
+    context.check_revocations(&plan.resolved, plan.calls_programs)?;
     crate::ddl::lock_referring(context, &plan.resolved, changed)?;
     context.statement.run.resolved = Some(plan.resolved.clone());
     context.statement.run.collects_first = plan.calls_programs;

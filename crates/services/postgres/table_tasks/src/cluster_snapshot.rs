@@ -494,6 +494,16 @@ impl RowSnapshot for ClusterSnapshot {
         self.moment.shared_since
     }
 
+    fn with_newer_shared_rows(&self, read: &mut dyn FnMut(Arc<dyn RowSnapshot>)) {
+        let Some(group) = self.tables.first_group(&*self.host) else { return };
+        let changed = group.reader().shared_since();
+        if changed.is_ok_and(|changed| changed > self.moment.shared_at)
+            && let Some(newest) = group.stale_snapshot(&self.tables)
+        {
+            read(newest);
+        }
+    }
+
     fn scope(&self) -> SnapshotScope {
         self.scope
     }

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use sql_rows::{PackedRows, RowCount, Span, Timestamp};
+use std::sync::Arc;
 
 pub use sql_rows::{Direction, Row};
 
@@ -51,6 +52,10 @@ pub trait RowSnapshot: Send + Sync {
     fn shared_since(&self) -> Option<Timestamp> {
         None
     }
+
+    /// Calls `read` with the shared rows that this member has applied, if they may be newer than
+    /// its own. That snapshot serves only during the call, and may lack acknowledged commits.
+    fn with_newer_shared_rows(&self, _read: &mut dyn FnMut(Arc<dyn RowSnapshot>)) {}
 
     fn scope(&self) -> SnapshotScope {
         SnapshotScope::Cluster

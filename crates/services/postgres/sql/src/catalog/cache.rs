@@ -173,6 +173,15 @@ impl CatalogCache {
         Ok(self.own.insert(own).catalog.clone())
     }
 
+    /// The catalog of a snapshot, without own changes and temporary objects.
+    pub(crate) fn committed_in(
+        &self,
+        snapshot: &dyn RowSnapshot,
+        database: u32,
+    ) -> Result<Arc<Catalog>> {
+        Ok(self.committed(snapshot, database)?.catalog.clone())
+    }
+
     fn committed(&self, snapshot: &dyn RowSnapshot, database: u32) -> Result<Arc<Parsed>> {
         let newest = self.shared.all().get(&database).cloned();
         let (at, since) = (snapshot.timestamp(), snapshot.shared_since());

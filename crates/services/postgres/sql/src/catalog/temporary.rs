@@ -216,6 +216,10 @@ impl RowSnapshot for SessionSnapshot {
         self.shared.shared_since()
     }
 
+    fn with_newer_shared_rows(&self, read: &mut dyn FnMut(Arc<dyn RowSnapshot>)) {
+        self.shared.with_newer_shared_rows(read);
+    }
+
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Unready> {
         match is_key(key) {
             true => Ok(self.rows.get(key).cloned()),

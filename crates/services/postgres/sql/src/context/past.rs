@@ -223,6 +223,10 @@ impl RowSnapshot for PastSnapshot {
         self.present.shared_since()
     }
 
+    fn with_newer_shared_rows(&self, read: &mut dyn FnMut(Arc<dyn RowSnapshot>)) {
+        self.present.with_newer_shared_rows(read);
+    }
+
     fn scope(&self) -> SnapshotScope {
         self.present.scope()
     }

@@ -31,7 +31,7 @@ pub(crate) struct SessionRoles {
     /// Computed from `known`.
     principals: BTreeMap<String, Arc<Principal>>,
     /// `known` has changes that may be rolled back.
-    is_uncommitted: bool,
+    pub(super) is_uncommitted: bool,
     /// From which depth on functions run with the privileges of an owner.
     lent_from: Option<usize>,
     /// See [`Context::maintain`].

@@ -64,6 +64,10 @@ impl RowSnapshot for SettlingSnapshot {
         self.rows.shared_since()
     }
 
+    fn with_newer_shared_rows(&self, read: &mut dyn FnMut(Arc<dyn RowSnapshot>)) {
+        self.rows.with_newer_shared_rows(read);
+    }
+
     fn get(&self, key: &[u8]) -> Read<Option<Bytes>> {
         self.read(|rows| rows.get(key))
     }

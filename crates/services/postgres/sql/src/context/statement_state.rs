@@ -36,6 +36,8 @@ pub(crate) struct StatementState {
     pub(super) tables_in_use: TablesInUse,
     /// What it knows of the sessions of all nodes.
     pub(super) activity: Option<Arc<ClusterActivity>>,
+    /// `None` until it has looked.
+    pub(super) changed_rules: Option<super::revocations::ChangedRules>,
     /// How much it had worked when time last [passed](super::Context::note_time_passed).
     pub(super) renewed_at: usize,
     pub(super) slept_micros: i64,
@@ -48,7 +50,7 @@ pub(crate) struct StatementState {
 impl StatementState {
     pub(super) fn begin(&mut self, now: i64) {
         (self.start, self.slept_micros, self.first_clock_reading) = (now, 0, None);
-        (self.gathered, self.activity) = (Gathered::default(), None);
+        (self.gathered, self.activity, self.changed_rules) = (Gathered::default(), None, None);
         self.slots = Default::default();
         self.run = Run::default();
     }

@@ -179,6 +179,14 @@ impl RowSnapshot for Snapshot {
         changes.filter(|written| *written <= self.at).max()
     }
 
+    fn with_newer_shared_rows(&self, read: &mut dyn FnMut(Arc<dyn RowSnapshot>)) {
+        let at = Timestamp(self.store.lock().unwrap().clock);
+        let newest = Self { store: self.store.clone(), at, blockers: Arc::default() };
+        if at > self.at && newest.shared_since() != self.shared_since() {
+            read(Arc::new(newest));
+        }
+    }
+
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Unready> {
         self.wait(key, &[])?;
         let mut store = self.store.lock().unwrap();

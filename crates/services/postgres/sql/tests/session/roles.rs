@@ -21,6 +21,49 @@ fn a_prepared_statement_loses_a_membership_that_another_node_revokes() {
 }
 
 #[test]
+fn an_open_snapshot_loses_what_is_revoked_and_outlasts_other_changes() {
+    let changes = [
+        ("revoke select on t from readers", true),
+        ("revoke readers from ann", true),
+        ("revoke usage on schema public from public", true),
+        ("revoke execute on function f from public", true),
+        ("alter table t enable row level security", true),
+        ("alter policy p on guarded using (false)", true),
+        ("alter table t owner to bob; alter view v owner to bob; revoke all on t from bob", true),
+        ("grant insert on t to readers; grant select on guarded to bob", false),
+        ("create policy q on guarded to bob using (true); revoke all on other from readers", false),
+    ];
+    for (change, is_lost) in changes {
+        let mut host = MemoryHost::default();
+        let mut owner = host.connect();
+        run(
+            &mut owner,
+            "create role readers; create role bob; create user ann in role readers;
+             create table t (a int); create table guarded (a int); create table other (a int);
+             create view v as table t; alter table guarded enable row level security;
+             create policy p on guarded using (true);
+             create function f() returns int language plpgsql as 'begin return 1; end';
+             grant select on t, guarded, other, v to readers",
+        );
+        let (mut ann, query) = (host.connect_as("ann"), "select f() from t, guarded, v");
+        run(&mut ann, &format!("begin isolation level repeatable read; {query}"));
+        run(&mut owner, change);
+        assert_eq!(ann.query(query, "").contains("40001"), is_lost, "{change}");
+    }
+}
+
+#[test]
+fn a_stored_expression_needs_the_schema_of_its_type() {
+    let mut client = MemoryHost::default().connect();
+    run(
+        &mut client,
+        "create role ann; create schema hidden; create type hidden.mood as enum ('a');
+         grant create on schema public to ann; set role ann",
+    );
+    fails(&client.query("create table t (a text default 'a'::hidden.mood::text)", ""), "42501");
+}
+
+#[test]
 fn no_plan_evaluates_a_condition_on_a_hidden_row() {
     let mut client = MemoryHost::default().connect();
     run(
