@@ -53,3 +53,8 @@ create view shown as select id, json_object('n' value json_value(doc, '$.n' retu
 alter table items rename doc to document;
 select * from shown where id = 1;
 select id from items where json_value(document, '$.n' returning int) = 1;
+-- Dates and times stay such in PASSING.
+select json_query('["2020-01-01", "2024-05-06"]', '$[*] ? (@.datetime() > $since)' passing date '2022-01-01' as since);
+select json_exists('"2024-05-06T10:00:00+02:00"', '$ ? (@.datetime() == $at)' passing timestamptz '2024-05-06 08:00+00' as at);
+select json_value('1', '$a.type()' passing timestamp '2024-05-06 08:00:01.5' as a), json_value('1', '$a.type()' passing time '08:00' as a), json_value('1', '$a' passing date '2024-05-06' as a);
+select json_exists('"2024-05-06"', '$ ? (@ == $day)' passing date '2024-05-06' as day);

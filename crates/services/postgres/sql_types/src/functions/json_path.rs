@@ -78,6 +78,7 @@ struct Asked<'a, 'b> {
     document: Arc<Json>,
     path: &'a str,
     variables: Option<Arc<Json>>,
+    times: &'a [Datum],
     is_silent: bool,
     uses_zone: bool,
 }
@@ -107,6 +108,7 @@ impl<'a, 'b> Asked<'a, 'b> {
             document: document(&arguments[0])?,
             path: arguments[1].as_text(),
             variables: Some(variables),
+            times: &[],
             is_silent: arguments.get(3).is_some_and(Datum::is_true),
             uses_zone,
         })
@@ -115,7 +117,15 @@ impl<'a, 'b> Asked<'a, 'b> {
     /// Operators know no variables, and are silent.
     fn by_operator(context: &'a mut CallContext<'b>, arguments: &'a [Datum]) -> Result<Self> {
         let (document, path) = (document(&arguments[0])?, arguments[1].as_text());
-        Ok(Self { context, document, path, variables: None, is_silent: true, uses_zone: false })
+        Ok(Self {
+            context,
+            document,
+            path,
+            variables: None,
+            times: &[],
+            is_silent: true,
+            uses_zone: false,
+        })
     }
 
     /// Follows the path. `None` if that is an error which is left out.
@@ -130,6 +140,7 @@ impl<'a, 'b> Asked<'a, 'b> {
             path: &path,
             document: &self.document,
             variables: self.variables.as_deref(),
+            times: self.times,
             zone: self.uses_zone.then_some(&zone),
             charge: &mut charge,
         };

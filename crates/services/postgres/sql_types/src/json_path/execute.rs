@@ -7,6 +7,7 @@ use super::compare::{Item, Moment, holds};
 use super::{Method, Node, Operator, Path, Start, Step, template};
 use crate::error::{Error, SqlState, state};
 use crate::matcher::{Matcher, Options, matcher_with};
+use crate::value::datum::Datum;
 use crate::value::json::Json;
 use crate::value::numeric::Numeric;
 use crate::value::time_zone::Zone;
@@ -64,6 +65,8 @@ pub struct Call<'a> {
     pub path: &'a Path,
     pub document: &'a Json,
     pub variables: Option<&'a Json>,
+    /// The names of the variables that are dates or times.
+    pub times: &'a [Datum],
     /// The session's, for functions that may use it.
     pub zone: Option<&'a Zone>,
     /// Is told of each step.
@@ -164,6 +167,11 @@ impl<'a> Execution<'a> {
     fn variable(&self, name: &str) -> Outcome<Item<'a>> {
         let Some(variables) = self.call.variables else { return Ok(Item::owned(Json::Null)) };
         match variables.get(name) {
+            Some(Json::String(text)) if self.call.times.iter().any(|it| it.as_text() == name) => {
+                let unsupported = || Error::unsupported(format!("The time {text} in a JSON path"));
+                let moment = template::read_usual(text).map(Item::Moment);
+                moment.ok_or_else(|| Halt::Final(unsupported().into()))
+            }
             Some(value) => Ok(Item::Json(std::borrow::Cow::Borrowed(value))),
             None => {
                 let message = format!("could not find jsonpath variable \"{name}\"");

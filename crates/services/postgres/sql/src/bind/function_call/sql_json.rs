@@ -7,7 +7,7 @@ use sql_syntax::tree::{
 };
 use sql_types::error::{Error, state};
 use sql_types::value::cast::Strictness;
-use sql_types::value::data_type::{DataType, category, display_name, is_textual, oid};
+use sql_types::value::data_type::{DataType, array_of, category, display_name, is_textual, oid};
 use sql_types::value::datum::Datum;
 
 use super::special::text;
@@ -146,14 +146,18 @@ impl Binder<'_> {
             _ => ("json query", JSONB),
         };
         let (result, domain) = returned.unwrap_or((usual, None));
-        let mut variables = vec![flag(false), flag(false)];
+        let (mut variables, mut times) = (vec![flag(false), flag(false)], Vec::new());
         for (argument, value) in call.arguments[2..].iter().zip(values.split_off(2)) {
             let name = argument.name.as_ref().map_or("", |name| &name.value);
+            if category(value.data_type.oid) == 'D' {
+                times.push(Datum::text(name));
+            }
             variables.extend([text(name), self.with_settled_type(value)?]);
         }
         let document = self.read_as_json(values.remove(0), JSONB)?;
         let path = self.cast_to(values.remove(0), DataType::plain(oid::JSONPATH))?;
         let is_timeless = !holds_times(result.oid)
+            && times.is_empty()
             && matches!(&path.expr, Expr::Constant(path) if !has_time_method(path.as_text()));
         let mut arguments = vec![document, path, self.call("jsonb object", variables)?];
         let on_error = clauses.on_error.as_ref();
@@ -176,6 +180,8 @@ impl Binder<'_> {
         };
         arguments.push(Typed::new(Expr::Constant(wraps_from), oid::INT4));
         arguments.push(flag(clauses.omits_quotes == Some(true)));
+        let names = array_of(oid::TEXT).expect("text has an array type");
+        arguments.push(Typed::new(Expr::Constant(Datum::array(oid::TEXT, times)), names));
         let types: Vec<DataType> = arguments.iter().map(|value| value.data_type).collect();
         let name = if is_timeless { name.to_owned() } else { format!("{name} tz") };
         let (found, mut signature) = functions::resolve(&name, &types)?;

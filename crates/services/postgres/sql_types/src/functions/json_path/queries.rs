@@ -18,12 +18,14 @@ const NO_ITEM: SqlState = SqlState("22035");
 const NOT_SCALAR: SqlState = SqlState("2203F");
 
 /// Document, path and variables; then for ON ERROR and ON EMPTY each whether it is ERROR, and its
-/// value; then from how many items on they are wrapped, and OMIT QUOTES.
-const ARGUMENTS: &[u32] = &[JSONB, JSONPATH, JSONB, BOOL, ANY, BOOL, ANY, INT4, BOOL];
+/// value; then from how many items on they are wrapped, and OMIT QUOTES; last the names of the
+/// variables that are dates or times.
+const ARGUMENTS: &[u32] = &[JSONB, JSONPATH, JSONB, BOOL, ANY, BOOL, ANY, INT4, BOOL, ANY];
 const ON_ERROR: usize = 3;
 const ON_EMPTY: usize = 5;
 const WRAPS_FROM: usize = 7;
 const OMITS_QUOTES: usize = 8;
+const TIMES: usize = 9;
 
 pub static FUNCTIONS: &[Function] = &[
     function("json exists", ARGUMENTS, ANY, exists).lenient(),
@@ -94,7 +96,8 @@ fn asked<'a, 'b>(
         return Ok(None);
     }
     let is_silent = !arguments[ON_ERROR].is_true();
-    Ok(Some(Asked { is_silent, ..Asked::by_call(context, &arguments[..3], true)? }))
+    let times = if let Datum::Array(names) = &arguments[TIMES] { &names.values[..] } else { &[] };
+    Ok(Some(Asked { is_silent, times, ..Asked::by_call(context, &arguments[..3], true)? }))
 }
 
 /// Converts the items that the path finds, and applies ON EMPTY and ON ERROR.
