@@ -467,6 +467,9 @@ pub(crate) struct DomainCheck {
     pub(crate) name: String,
     /// As SQL.
     pub(crate) condition: String,
+    /// Stored values may violate it. Earlier releases ignore this field.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) not_valid: bool,
 }
 
 impl Domain {

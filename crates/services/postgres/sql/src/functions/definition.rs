@@ -237,7 +237,8 @@ fn constraint(shown: &mut Shown<'_>, oid: u32) -> Result<Option<String>> {
     for domain in catalog.domains.values() {
         if let Some(check) = domain.checks.iter().find(|check| check.oid == oid) {
             let text = shown.expression(Site::Domain(domain.base), domain.schema, &check.condition);
-            return Ok(Some(format!("CHECK ({})", text?)));
+            let validity = if check.not_valid { " NOT VALID" } else { "" };
+            return Ok(Some(format!("CHECK ({}){validity}", text?)));
         }
     }
     for table in catalog.relations.values() {

@@ -208,7 +208,7 @@ fn domain_constraints(catalog: &Catalog, table: &mut Table) {
                 ("connamespace", number(domain.schema)),
                 ("contype", letter('c')),
                 ("contypid", number(domain.oid)),
-                ("convalidated", Datum::Bool(true)),
+                ("convalidated", Datum::Bool(!check.not_valid)),
                 ("conislocal", Datum::Bool(true)),
                 ("conbin", Datum::text(&check.condition)),
             ]);

@@ -47,3 +47,9 @@ select conrelid::regclass, convalidated from pg_constraint where conname = 'sent
 -- The size is that of the database that is named.
 select pg_database_size('missing');
 select pg_database_size(999999::oid), pg_database_size(current_database()) > 0;
+-- A domain's check stays not valid until it is validated.
+create domain checked_later as int;
+alter domain checked_later add constraint positive check (value > 0) not valid;
+select convalidated, pg_get_constraintdef(oid) from pg_constraint where contypid = 'checked_later'::regtype;
+alter domain checked_later validate constraint positive;
+select convalidated, pg_get_constraintdef(oid) from pg_constraint where contypid = 'checked_later'::regtype;

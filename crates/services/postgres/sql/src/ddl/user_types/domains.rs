@@ -30,7 +30,7 @@ pub(in crate::ddl) fn create(context: &mut Context, create: &CreateDomain) -> Re
         let plain = Domain::new(oid, schema, name, base);
         let mut domain = Domain { parent, not_null: create.not_null, default, ..plain };
         for check in &create.checks {
-            add_check(context, catalog, &mut domain, check)?;
+            add_check(context, catalog, &mut domain, check, false)?;
         }
         catalog.domains.insert(oid, Arc::new(domain));
         Ok(())
@@ -76,6 +76,7 @@ fn add_check(
     catalog: &mut Catalog,
     domain: &mut Domain,
     check: &NewCheck,
+    not_valid: bool,
 ) -> Result<()> {
     let columns = [(VALUE.to_owned(), domain.base)];
     bind_over(context, &check.condition, &columns, DataType::BOOL)?;
@@ -90,7 +91,7 @@ fn add_check(
             format!("constraint \"{name}\" for domain \"{}\" already exists", domain.name);
         return refuse(state::DUPLICATE_OBJECT, message);
     }
-    domain.checks.push(DomainCheck { oid: catalog.take_oid(), name, condition });
+    domain.checks.push(DomainCheck { oid: catalog.take_oid(), name, condition, not_valid });
     Ok(())
 }
 
@@ -129,7 +130,7 @@ pub(in crate::ddl) fn alter(
                 validates = *not_null && !before.not_null;
             }
             DomainChange::Add { check, not_valid } => {
-                add_check(context, catalog, &mut domain, check)?;
+                add_check(context, catalog, &mut domain, check, *not_valid)?;
                 validates = !not_valid;
             }
             DomainChange::DropCheck { name, if_exists } => {
@@ -149,7 +150,8 @@ pub(in crate::ddl) fn alter(
                 domain.checks[place].name = folded(new);
             }
             DomainChange::Validate(name) => {
-                place(&domain, name)?;
+                let place = place(&domain, name)?;
+                domain.checks[place].not_valid = false;
                 validates = true;
             }
             DomainChange::Rename(name) => {
