@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use sql_rows::limits::STAGES_LEVEL;
 use sql_syntax::definition::{CreateTrigger, Event, Timing, Triggers};
-use sql_syntax::tree::{Ident, Name};
+use sql_syntax::tree::{Expr, ExprKind, Ident, Name, Step};
+use sql_syntax::visit::{Flow, NodeMut};
 use sql_types::error::{Error, SqlState, state};
 
 use super::{find_in, require_level_6, skipping};
@@ -216,6 +217,7 @@ fn condition(
     create: &CreateTrigger,
 ) -> Result<Option<String>> {
     let Some(condition) = &create.condition else { return Ok(None) };
+    let condition = &with_plain_columns(condition.clone());
     let columns = named_columns(table);
     let bound = trigger_condition(context, condition, &columns)?;
     let used = bound.columns();
@@ -231,6 +233,26 @@ fn condition(
         return stored_expression(context, Site::Trigger(table), condition).map(Some);
     };
     refuse(INVALID_DEFINITION, message)
+}
+
+/// Writes `(new).a` as `new.a`, which is the form that follows a rename of the column.
+fn with_plain_columns(mut condition: Expr) -> Expr {
+    NodeMut::Expr(&mut condition).walk(&mut |node| {
+        if let NodeMut::Expr(expr) = node
+            && let ExprKind::Indirection { base, steps } = &mut expr.kind
+            && let ExprKind::Column(name) = &mut base.kind
+            && matches!(name.parts()[..], ["old" | "new"])
+            && let Some(Step::Field(field)) = steps.first()
+        {
+            name.0.push(field.clone());
+            steps.remove(0);
+            if steps.is_empty() {
+                expr.kind = base.kind.clone();
+            }
+        }
+        Flow::Descend
+    });
+    condition
 }
 
 pub(super) fn drop(

@@ -568,7 +568,9 @@ fn act(first: &DeferredCheck, checks: Queue<DeferredCheck>, context: &mut Contex
     let removes = deletes && action == ReferentialAction::Cascade;
     let mode = if removes { LockMode::WithKeys } else { LockMode::Exclusive };
     let found = referring_rows(&first, &checks, mode, context)?;
-    if found.is_empty() {
+    // The statement triggers of a table that refers to itself have fired for its own statement.
+    let has_statement_triggers = || table.triggers.iter().any(|trigger| !trigger.per_row);
+    if found.is_empty() && (key.table == table.oid || !has_statement_triggers()) {
         return Ok(());
     }
     let writer = TableWriter::new(context, table)?;

@@ -46,3 +46,10 @@ select id from teams;
 reset role;
 drop owned by golden_member;
 drop role golden_member;
+-- A trigger's condition follows a column that it names as a field.
+create table swapped (a int, b int);
+create function skipped() returns trigger language plpgsql as $$ begin return null; end $$;
+create trigger skip before insert on swapped for each row when ((new).a > 0) execute function skipped();
+alter table swapped rename a to c;
+alter table swapped rename b to a;
+insert into swapped values (1, 0), (0, 1) returning *;

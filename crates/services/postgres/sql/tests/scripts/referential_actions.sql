@@ -70,3 +70,14 @@ insert into u values (1, 1) on conflict (a) do nothing;
 insert into u values (1, 1) on conflict (a) where b > 0 do nothing;
 insert into u values (1, 1) on conflict (a) where b > 0 do nothing;
 insert into u values (1, 1) on conflict (a) where b < 1 do nothing;
+-- Statement triggers fire for an action that finds no rows.
+create table idle_parents (id int primary key);
+create table idle_children (parent int references idle_parents on delete cascade on update cascade);
+create function idle_note() returns trigger language plpgsql as $$ begin raise notice '% %', tg_when, tg_op; return null; end $$;
+create trigger early before update or delete on idle_children execute function idle_note();
+create trigger late after update or delete on idle_children execute function idle_note();
+insert into idle_parents values (1), (2);
+update idle_parents set id = id + 10;
+update idle_parents set id = id;
+delete from idle_parents;
+delete from idle_parents;
