@@ -113,7 +113,7 @@ impl Binder<'_> {
 
 /// How the rows are locked, if they are. Of several clauses, the strongest mode holds for all, and
 /// so does NOWAIT, or else SKIP LOCKED. PostgreSQL merges the clauses of one table in this way.
-pub(super) fn row_lock(locks: &[LockClause]) -> Option<(RowLock, Waiting)> {
+pub(super) fn row_lock(locks: &[LockClause]) -> Result<Option<(RowLock, Waiting)>> {
     let modes = locks.iter().map(mode_of);
     let has = |wait| locks.iter().any(|lock| lock.wait == wait);
     let wait = match (has(LockWait::NoWait), has(LockWait::SkipLocked)) {
@@ -121,7 +121,17 @@ pub(super) fn row_lock(locks: &[LockClause]) -> Option<(RowLock, Waiting)> {
         (false, true) => Waiting::Skip,
         (false, false) => Waiting::Wait,
     };
-    Some((modes.max()?, wait))
+    let (skipping, others): (Vec<_>, Vec<_>) =
+        locks.iter().cloned().partition(|lock| lock.wait == LockWait::SkipLocked);
+    let covers_others = match (Locked::by(&skipping), Locked::by(&others)) {
+        (Locked::Named(own), Locked::Named(others)) => others.iter().all(|it| own.contains(it)),
+        (own, _) => matches!(own, Locked::All),
+    };
+    if matches!(wait, Waiting::Skip) && !covers_others {
+        let message = "SKIP LOCKED for only some of the locked tables is not supported";
+        return refuse(state::FEATURE_NOT_SUPPORTED, message);
+    }
+    Ok(modes.max().map(|mode| (mode, wait)))
 }
 
 fn mode_of(lock: &LockClause) -> RowLock {

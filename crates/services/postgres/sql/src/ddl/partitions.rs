@@ -10,6 +10,7 @@ use sql_syntax::tree::{self as ast, IndexElement};
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::{DataType, display_name, oid};
 use sql_types::value::derivation::{C, DEFAULT, POSIX};
+use sql_types::value::key_encoding::{KeyFormat, sorts_as_value};
 
 use super::alter_table::retyped_keys;
 use super::constraints::{Table, collated_value, plain_column};
@@ -243,6 +244,12 @@ fn bound(context: &mut Context, parent: &Relation, values: &PartitionBound) -> R
         let value = evaluate(&bind_over(context, value, &[], data_type)?, &[], context)?;
         if value.is_null() && partitioning.strategy == Strategy::Range {
             return refuse(state::INVALID_DEFINITION, "cannot specify NULL in range bound");
+        }
+        // Bounds compare by their keys, and a document's key is its text.
+        if partitioning.strategy == Strategy::Range && !sorts_as_value(&value) {
+            return Err(Error::unsupported("A range bound with a jsonb value").into());
+        } else if !KeyFormat::Original.encode_equal(&value, false, false, &mut Vec::new()) {
+            return Err(Error::unsupported("A list bound with a number in a jsonb value").into());
         }
         Ok(StoredValue::new(value))
     };

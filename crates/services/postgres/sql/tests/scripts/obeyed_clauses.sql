@@ -68,7 +68,7 @@ select indisvalid from pg_index where indexrelid = 'visits_day'::regclass;
 insert into visits values (1, 'a') on conflict (day) do nothing;
 create table clicks(day int references visits(day));
 select pg_get_indexdef('visits_day'::regclass);
-select count(*) from (select 1 from visits_1 a, visits_1 b for update of a for share of b skip locked) locked;
+select count(*) from (select 1 from visits_1 a, visits_1 b for update of a skip locked for share of b skip locked) locked;
 create unique index visits_1_day_idx on visits_1 using btree (day);
 alter index visits_day attach partition visits_1_day_idx;
 select count(*) from pg_indexes where tablename = 'visits_1';

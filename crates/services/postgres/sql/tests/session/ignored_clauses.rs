@@ -186,3 +186,23 @@ fn a_view_of_all_fields_keeps_its_columns_when_the_table_gains_one() {
     works(&mut client, "update flat set second = '2' where first = 2");
     run(&mut client, "select * from flat", "a|b|c|first|second\n1|1|1|1|1\n2|2|2|2|2");
 }
+
+#[test]
+fn what_would_differ_from_postgresql_is_rejected() {
+    let mut client = client();
+    let tables = "create table l (d jsonb) partition by list (d);
+                  create table r (d jsonb) partition by range (d);
+                  create table of_text partition of l for values in ('\"1\"');
+                  select from t, u for update of t skip locked for share of u skip locked";
+    works(&mut client, tables);
+    for statement in [
+        "select from t, u for update of t for share of u skip locked",
+        "select from t, u for update for share of u skip locked",
+        "create table of_number partition of l for values in ('{\"a\": 1}')",
+        "create table of_range partition of r for values from ('\"a\"') to ('\"b\"')",
+        "select regexp_match('a+', 'a+', 'b')",
+        "select regexp_match('d', '\\d', 'e')",
+    ] {
+        fails(&client.query(statement, ""), "0A000");
+    }
+}
