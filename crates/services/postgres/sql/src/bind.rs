@@ -17,6 +17,7 @@ mod inherited_rows;
 mod open_types;
 mod operands;
 mod operator;
+mod optional_rows;
 mod overloads;
 mod place;
 mod policies;
@@ -105,6 +106,8 @@ pub(crate) struct Calls {
     /// Views and subqueries in FROM return the keys of their tables, too.
     keys: Keys,
     locked: row_locks::Locked,
+    /// See [`optional_rows::whole_row_names`].
+    whole_row_names: Vec<String>,
     /// Columns of a row after grouping, if there was one.
     width: Option<usize>,
     /// Types that the select list is inserted into, which parameters take.

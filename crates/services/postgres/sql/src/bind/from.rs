@@ -16,6 +16,7 @@ use sql_types::value::data_type::oid;
 use self::function_scan::{Scanned, functions_source};
 use super::Binder;
 use super::expression::set_fields;
+use super::optional_rows::{Presence, make_optional};
 use super::place::Place;
 use super::query::Bound;
 use super::row_locks::Keys;
@@ -141,6 +142,8 @@ impl Binder<'_> {
             ast::JoinKind::Right => JoinKind::Right,
             ast::JoinKind::Full => JoinKind::Full,
         };
+        let left = if kind.keeps_right() { self.with_witnesses(left) } else { left };
+        let right = if kind.keeps_left() { self.with_witnesses(right) } else { right };
         match &written.condition {
             JoinCondition::Cross => Ok(join(left, right, kind, Expr::TRUE)),
             JoinCondition::On(condition) => {
@@ -526,6 +529,7 @@ fn name_join(columns: &mut [ScopeColumn], name: &str, alias: &Alias) {
     let mut names = alias.columns.iter().map(names::folded);
     for column in in_order {
         (column.table, column.place_in_table) = (Some(name.to_owned()), column.place);
+        column.presence = Presence::Certain;
         if column.hidden {
             column.name.clear();
         } else if let Some(name) = names.next() {
@@ -555,6 +559,12 @@ pub(super) fn join(left: Source, right: Source, kind: JoinKind, condition: Expr)
             .into_iter()
             .map(|column| ScopeColumn { place: column.place + left_width, ..column }),
     );
+    if kind.keeps_right() {
+        make_optional(&mut columns[..left_width]);
+    }
+    if kind.keeps_left() {
+        make_optional(&mut columns[left_width..]);
+    }
     let join = Join {
         left: Arc::new(left.node),
         right: Arc::new(right.node),

@@ -7,6 +7,7 @@ use sql_types::error::{Error, state};
 use sql_types::value::data_type::{DataType, oid, row_type};
 use sql_types::value::datum::Datum;
 
+use super::optional_rows::Presence;
 use super::writes::view_layers::ViewScope;
 use super::{Binder, Typed};
 use crate::catalog::Routine;
@@ -43,6 +44,7 @@ pub(crate) struct ScopeColumn {
     pub(crate) is_direct: bool,
     /// The table or view that the statement writes, if this is a column of it.
     pub(super) target: Option<u32>,
+    pub(super) presence: Presence,
 }
 
 #[derive(Clone, Default)]
@@ -130,6 +132,7 @@ impl ScopeColumn {
             is_result: false,
             is_direct: false,
             target: None,
+            presence: Presence::Certain,
         }
     }
 }
@@ -322,9 +325,11 @@ impl Binder<'_> {
             };
             let fields: Arc<[(String, DataType)]> = of_table.iter().map(named).collect();
             let kind = self.type_of_row(depth, &of_table, &fields);
-            let is_other =
-                |column: &ScopeColumn| column.table.as_deref().is_some_and(|other| other != table);
-            let is_joined = self.scopes[depth].columns.iter().any(is_other);
+            let columns = &self.scopes[depth].columns;
+            let is_optional = of_table.iter().all(|at| columns[*at].presence == Presence::Optional);
+            let witness = columns.iter().position(|column| {
+                column.presence == Presence::Witness && column.table.as_deref() == Some(table)
+            });
             // A definition with a whole row follows its table, and so needs none of the columns.
             let values: Vec<Expr> = self.without_notes(|binder| {
                 of_table
@@ -332,14 +337,16 @@ impl Binder<'_> {
                     .map(|position| binder.column_at(depth, position).expr)
                     .collect()
             });
-            let nothing =
-                values.iter().map(|value| Expr::IsNull(Box::new(value.clone()))).collect();
+            let tested = match witness {
+                Some(witness) => vec![self.without_notes(|it| it.column_at(depth, witness).expr)],
+                None => values.clone(),
+            };
             let record = Expr::Record { fields, values };
-            if !is_joined {
+            if !is_optional {
                 return Ok(Some(Typed::new(record, kind)));
             }
-            // A join that found no row has NULL here, and no record of them. No row of a table with
-            // a primary key has only NULLs.
+            // A join that found no row has NULL here, and no record of NULLs.
+            let nothing = tested.into_iter().map(|value| Expr::IsNull(Box::new(value))).collect();
             let branches = vec![(Expr::And(nothing), Expr::Constant(Datum::Null))];
             let otherwise = Box::new(record);
             return Ok(Some(Typed::new(Expr::Case { branches, otherwise }, kind)));

@@ -84,6 +84,7 @@ impl Binder<'_> {
             false => super::row_locks::Locked::by(locks),
         };
         self.calls.wanted = wanted;
+        self.calls.whole_row_names = super::optional_rows::whole_row_names(select);
         let source = self.from(&select.from);
         let bound = source.and_then(|source| {
             let node = source.node;
@@ -511,7 +512,7 @@ impl Binder<'_> {
         let order = rest.order.into_iter().map(|key| SortKey { value: placed(&key.value), ..key });
         let order: Vec<SortKey> = order.collect();
         let on: Option<Vec<Expr>> = rest.distinct_on.map(|on| on.iter().map(placed).collect());
-        let lock = row_lock(locks);
+        let lock = row_lock(locks)?;
         let keys = self.lock_keys(locks)?;
         let locked: Vec<usize> = keys.iter().map(|&key| place(Expr::Column(key))).collect();
         let width = values.len();

@@ -246,13 +246,17 @@ fn upsert(
     Ok(written.map(|row| Inserted { row, old: Some(kept), version }))
 }
 
-/// The old row and the new one, if RETURNING needs them. The one that is missing has only NULLs.
+/// The old row and the new one, if RETURNING needs them. A last column is true if the row exists.
+/// The one that is missing has only NULLs.
 pub(super) fn versions(returning: &Returning, old: Option<&[Datum]>, new: Option<&[Datum]>) -> Row {
     let Some(known) = old.or(new).filter(|_| returning.versions.is_some()) else {
         return Row::new();
     };
-    let missing = vec![Datum::Null; known.len()];
-    [old.unwrap_or(&missing), new.unwrap_or(&missing)].concat()
+    let version = |row: Option<&[Datum]>| match row {
+        Some(row) => [row, &[Datum::Bool(true)]].concat(),
+        None => vec![Datum::Null; known.len() + 1],
+    };
+    [version(old), version(new)].concat()
 }
 
 /// Computes RETURNING over a written row and its [`versions`].

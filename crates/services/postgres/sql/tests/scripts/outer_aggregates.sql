@@ -48,3 +48,7 @@ select (select rank(least_total) within group (order by s.amount) from tiers) fr
 -- `tableoid` is a column of its table.
 select (select count(*) filter (where t.tableoid > s.id) from tiers t) from sales s;
 select (select count(s.tableoid)) from sales s group by shop order by shop;
+-- A column that is bound as a constant decides the level from within a subquery too.
+create table two_rows as select generate_series(1, 2) as n;
+select (select count((select tableoid))) from two_rows;
+select (select count((select min(tableoid) from two_rows))) from two_rows;

@@ -43,3 +43,9 @@ update stock set note = 'g' returning old.note;
 reset role;
 drop owned by golden_clerk;
 drop role golden_clerk;
+-- A row of only NULLs is a row.
+create table only_nulls (a int);
+insert into only_nulls values (null) returning old, new;
+update only_nulls set a = 1 returning old, new;
+update only_nulls set a = null returning old, new;
+delete from only_nulls returning old, new;

@@ -314,6 +314,15 @@ fn compare(left: &str, right: &str, depth: usize) -> Ordering {
 
 impl Ord for Jsonb {
     fn cmp(&self, other: &Self) -> Ordering {
+        // In PostgreSQL, a document that is an empty array sorts before all others.
+        let is_empty_array = |document: JsonRef<'_>| match document {
+            JsonRef::Tree(tree) => matches!(tree, Json::Array(items) if items.is_empty()),
+            JsonRef::Text(text) => text == "[]",
+        };
+        let [own, theirs] = [self, other].map(|it| is_empty_array(it.root()));
+        if own || theirs {
+            return theirs.cmp(&own);
+        }
         match (self.root(), other.root()) {
             (JsonRef::Tree(left), JsonRef::Tree(right)) => left.cmp(right),
             (JsonRef::Text(left), JsonRef::Text(right)) => compare(left, right, 0),

@@ -75,8 +75,9 @@ impl Binder<'_> {
 
     /// A column such as `tableoid` is bound as a constant, and still decides an aggregate's level.
     pub(in crate::bind) fn note_constant_column(&mut self, scope: usize) {
-        if self.calls.place == Place::Aggregate {
-            self.calls.constant_columns = self.calls.constant_columns.max(Some(scope));
+        let around = self.outer_calls.iter_mut().filter(|calls| calls.scope >= Some(scope));
+        for calls in around.chain([&mut self.calls]).filter(|it| it.place == Place::Aggregate) {
+            calls.constant_columns = calls.constant_columns.max(Some(scope));
             self.reach = self.reach.min(scope);
         }
     }

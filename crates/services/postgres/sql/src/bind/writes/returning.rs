@@ -11,6 +11,7 @@ use super::Columns;
 use super::target::Target;
 use crate::bind::Binder;
 use crate::bind::from::table_columns;
+use crate::bind::optional_rows::{Presence, witness};
 use crate::bind::place::Place;
 use crate::bind::scope::{Scope, ScopeColumn};
 use crate::bind::system_columns::number_of;
@@ -108,13 +109,15 @@ fn names_any(
     Ok(is_named)
 }
 
-/// The columns of the old or the new row. Only its name finds them.
+/// The columns of the old or the new row, and its witness. Only its name finds them.
 fn version(target: &Target, alias: Option<&str>) -> impl Iterator<Item = ScopeColumn> {
     let name = alias.unwrap_or_default();
     let columns = target.named(table_columns(&target.table, name), name).into_iter();
-    columns.map(move |column| ScopeColumn {
+    let columns = columns.map(move |column| ScopeColumn {
         hidden: true,
         table: column.table.filter(|_| alias.is_some()),
+        presence: Presence::Optional,
         ..column
-    })
+    });
+    columns.chain([witness(alias)])
 }
