@@ -64,6 +64,7 @@ use self::children::Child;
 use self::entries::IndexWriter;
 use self::key_checks::CheckedKey;
 use self::partitions::{Belonging, Parts};
+pub(crate) use self::stored_rows::encode_at_level;
 use self::triggers::Triggers;
 
 /// What is needed to write a table's rows, with all its expressions bound.

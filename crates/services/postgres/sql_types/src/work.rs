@@ -459,6 +459,7 @@ pub fn bytes_of(row: &[Datum]) -> usize {
 pub fn footprint(row: &[Datum]) -> usize {
     let heap = |value: &Datum| match value {
         Datum::Text(text) => ALLOCATION_BYTES + text.len(),
+        Datum::Padded(padded) => ALLOCATION_BYTES + padded.text.len(),
         Datum::Folded(folded) => 2 * (ALLOCATION_BYTES + folded.text.len()),
         Datum::Bytes(bytes) => ALLOCATION_BYTES + bytes.len(),
         Datum::Numeric(number) => 2 * ALLOCATION_BYTES + number.units() * BYTES_PER_UNIT,
@@ -488,6 +489,7 @@ pub(crate) fn json_footprint(json: &Json) -> usize {
 pub fn units(value: &Datum) -> usize {
     match value {
         Datum::Text(text) => text.len() / BYTES_PER_UNIT,
+        Datum::Padded(padded) => (padded.text.len() + padded.blanks) / BYTES_PER_UNIT,
         Datum::Bytes(bytes) => bytes.len() / BYTES_PER_UNIT,
         Datum::Array(array) => array.values.len() / 8,
         // What lies deeper is counted where functions read it.

@@ -12,6 +12,7 @@ use sql_types::value::data_type::{
 use sql_types::value::date_time::MICROS_PER_DAY;
 use sql_types::value::datum::Datum;
 use sql_types::value::interval_text::Range;
+use sql_types::value::padded::loses_length;
 use sql_types::value::text_form::{self, Forms, Style};
 use sql_types::value::time_zone::Zone;
 
@@ -146,7 +147,7 @@ impl Binder<'_> {
             return Err(Error::unsupported(format!("The type {}", name.name.last())).into());
         }
         // The search path has only schemas that the role may use. Stored text was checked once.
-        if name.name.0.len() > 1 && kind >= oid::FIRST_USER && !self.is_kept && self.views == 0 {
+        if name.name.0.len() > 1 && kind >= oid::FIRST_USER && self.checks_schemas() {
             let schema = self.catalog()?.securable_of_type(kind).and_then(|found| found.schema);
             schema.map_or(Ok(()), |it| self.context.require_on_schema(Privileges::USAGE, it))?;
         }
@@ -179,7 +180,7 @@ impl Binder<'_> {
             }
         }
         let same = from.oid == to.oid && (to.modifier == -1 || to.modifier == from.modifier);
-        if same || matches!(to.oid, oid::ANY | oid::UNKNOWN) {
+        if same && !loses_length(from, to) || matches!(to.oid, oid::ANY | oid::UNKNOWN) {
             return Ok(typed.expr);
         }
         if let Some(row) = self.as_inherited_row(&typed, to) {
@@ -198,6 +199,9 @@ impl Binder<'_> {
         if only_text
             && !matches!(to.oid, oid::CHAR | oid::NAME | oid::JSON)
             && from.oid != oid::JSON
+            // These casts move blanks into the value, or drop them.
+            && to.oid != oid::BPCHAR
+            && (from.oid != oid::BPCHAR || from.modifier >= 0)
         {
             return Ok(typed.expr);
         }
@@ -301,7 +305,12 @@ impl Binder<'_> {
                 return refuse(state::DATATYPE_MISMATCH, message);
             }
             common = match (forward, backward) {
-                (true, true) if preferred(common.oid) => DataType::plain(common.oid),
+                // The first type stays. That shows in the values only if it has blanks.
+                (true, true)
+                    if preferred(common.oid) || [common.oid, kind.oid].contains(&oid::BPCHAR) =>
+                {
+                    DataType::plain(common.oid)
+                }
                 (true, _) => DataType::plain(kind.oid),
                 _ => DataType::plain(common.oid),
             };
@@ -329,6 +338,15 @@ impl Binder<'_> {
         let values =
             values.into_iter().map(|value| self.coerce(value, common, Strictness::Implicit));
         Ok((values.collect::<Result<_>>()?, common))
+    }
+}
+
+/// Undoes the cast that gives a `char(n)` its blanks, for a use that ignores them. An index on the
+/// value then still serves a comparison.
+pub(super) fn without_padding(expr: Expr) -> Expr {
+    match expr {
+        Expr::Cast { value, from, to, .. } if loses_length(from, to) => *value,
+        other => other,
     }
 }
 

@@ -280,11 +280,14 @@ impl Binder<'_> {
             all = all.into_iter().map(super::operator::as_char).collect();
         } else if mixed_lists::is_list_of_chars(&all) {
             all = all.into_iter().map(mixed_lists::as_char).collect();
-        } else if (has(oid::FLOAT4) || has(oid::FLOAT8)) && all.iter().all(mixed_lists::is_number) {
-            return self.in_list_with_floats(all.remove(0), all);
+        } else if has(oid::BPCHAR)
+            || (has(oid::FLOAT4) || has(oid::FLOAT8)) && all.iter().all(mixed_lists::is_number)
+        {
+            return self.in_mixed_list(all.remove(0), all);
         }
         let integer = is_integer(all[0].data_type.oid).then(|| all[0].expr.clone());
-        let (mut all, common) = self.unify(all, "IN")?;
+        let (all, common) = self.unify(all, "IN")?;
+        let mut all: Vec<Expr> = all.into_iter().map(super::data_types::without_padding).collect();
         let equality = self.equality_of(&[common])?;
         if !equality.is_plain() {
             let value = equality.key(all.remove(0));

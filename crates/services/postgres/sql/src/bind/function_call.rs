@@ -309,15 +309,6 @@ impl Binder<'_> {
         Ok(Typed { expr, data_type })
     }
 
-    /// A `char(n)` with all its blanks, which are not stored.
-    fn padded(&mut self, value: Typed) -> Result<Typed> {
-        let DataType { oid: oid::BPCHAR, modifier: 5.., .. } = value.data_type else {
-            return Ok(value);
-        };
-        let length = Datum::Int(i64::from(value.data_type.modifier) - 4);
-        self.call("rpad", vec![value, Typed::new(Expr::Constant(length), oid::INT4)])
-    }
-
     /// Calls a function by name. Some are no functions, but expressions of their own.
     pub(super) fn call(&mut self, name: &str, values: Vec<Typed>) -> Result<Typed> {
         self.call_or(name, values, |_, _, error| Err(error.into()))
@@ -358,9 +349,6 @@ impl Binder<'_> {
                 let arguments = values.into_iter().map(|value| order.keyed(value)).collect();
                 let call = Expr::Call(Box::new(Call { function, arguments, signature }));
                 return Ok(Typed { expr: order.unkeyed(call), data_type });
-            }
-            "octet_length" => {
-                values = values.into_iter().map(|one| self.padded(one)).collect::<Result<_>>()?
             }
             _ => {}
         }
@@ -491,7 +479,10 @@ impl Binder<'_> {
             let is_listed = arguments.distinct && aggregate.collects();
             let listed =
                 is_listed.then(|| self.order_of(std::slice::from_ref(&value))).transpose()?;
-            let value = self.coerce(value, wanted, Strictness::Implicit)?;
+            let mut value = self.coerce(value, wanted, Strictness::Implicit)?;
+            if result.modifier >= 0 {
+                value = super::data_types::without_padding(value);
+            }
             if let Some(listed) = listed.filter(|order| !order.is_plain()) {
                 order.push(SortKey::ascending(listed.key(value.clone())));
             }

@@ -11,6 +11,7 @@ use sql_types::value::data_type::{
 use sql_types::value::datum::Datum;
 use sql_types::vector::is_vector;
 
+use super::data_types::without_padding;
 use super::expression::negate;
 use super::{Binder, Typed};
 use crate::functions;
@@ -330,8 +331,8 @@ impl Binder<'_> {
         })?;
         let common = DataType::plain(common.oid);
         let [left, right] = sides;
-        let left = self.coerce(left, common, Strictness::Implicit)?;
-        Ok((left, self.coerce(right, common, Strictness::Implicit)?))
+        let left = without_padding(self.coerce(left, common, Strictness::Implicit)?);
+        Ok((left, without_padding(self.coerce(right, common, Strictness::Implicit)?)))
     }
 
     /// `value op ANY (array)` and `value op ALL (array)`.
@@ -404,7 +405,7 @@ impl Binder<'_> {
             true => value.expr,
             false => self.coerce(value, DataType::plain(common), Strictness::Implicit)?,
         };
-        Ok((value, array))
+        Ok((without_padding(value), without_padding(array)))
     }
 
     /// `path <@ ANY (array)` and its like.

@@ -8,6 +8,7 @@ use sql_types::functions::json_record;
 use sql_types::value::cast::{Strictness, strictness};
 use sql_types::value::data_type::{DataType, builtin, element_of, oid};
 use sql_types::value::datum::Datum;
+use sql_types::value::padded::loses_length;
 
 use super::open_types::as_open;
 use super::overloads::{keep_best, takes};
@@ -328,7 +329,12 @@ impl Binder<'_> {
             let given = place.and_then(|place| values[place].take());
             arguments.push(match given {
                 // The call itself checks the domain of a parameter.
-                Some(value) if value.data_type.oid == parameter.data_type.oid => value.expr,
+                Some(value)
+                    if value.data_type.oid == parameter.data_type.oid
+                        && !loses_length(value.data_type, parameter.data_type) =>
+                {
+                    value.expr
+                }
                 Some(value) => {
                     let value = self.coerce(value, parameter.data_type, Strictness::Implicit)?;
                     self.entering(value, parameter.data_type.in_domain(None))?

@@ -8,6 +8,7 @@ use sql_syntax::tree::{
 use sql_types::error::{Error, SqlState, state};
 use sql_types::value::cast::Strictness;
 use sql_types::value::data_type::DataType;
+use sql_types::value::padded::loses_length;
 
 use super::expression::bare_name;
 use super::function_call::sort_key;
@@ -235,11 +236,9 @@ impl Binder<'_> {
 
     pub(super) fn with_types(&mut self, bound: Bound, types: &[DataType]) -> Result<Node> {
         self.note_results(&bound.node, types);
-        let unchanged = bound
-            .columns
-            .iter()
-            .zip(types)
-            .all(|(column, wanted)| column.data_type.oid == wanted.oid);
+        let unchanged = bound.columns.iter().zip(types).all(|(column, wanted)| {
+            column.data_type.oid == wanted.oid && !loses_length(column.data_type, *wanted)
+        });
         if unchanged {
             return Ok(bound.node);
         }

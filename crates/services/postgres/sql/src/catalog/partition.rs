@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use sql_types::value::datum::Datum;
+use sql_types::value::padded::without_blanks;
 use sql_types::value::row_encoding::{decode_row, encode_row};
 
 /// PARTITION BY: the table has no rows of its own.
@@ -63,7 +64,7 @@ pub(crate) struct StoredValue(Vec<u8>);
 
 impl StoredValue {
     pub(crate) fn new(value: Datum) -> Self {
-        Self(encode_row(&[value]).to_vec())
+        Self(encode_row(&[without_blanks(&value).unwrap_or(value)]).to_vec())
     }
 
     pub(crate) fn value(&self) -> Datum {

@@ -18,7 +18,6 @@ use sql_syntax::tree::{self as ast, Ident, Name};
 use sql_types::error::{Error, state};
 use sql_types::value::cast::{Strictness, strictness};
 use sql_types::value::data_type::{DataType, is_integer};
-use sql_types::value::row_encoding::encode;
 
 use self::widening::Cost;
 use super::constraints::{self, Table};
@@ -39,7 +38,7 @@ use crate::functions::domain::has_rules;
 use crate::names::{folded, qualified};
 use crate::outcome::{Fail, Result, refuse};
 use crate::plan::Expr;
-use crate::write::{keep_checksums, named_columns};
+use crate::write::{encode_at_level, keep_checksums, named_columns};
 
 pub(super) fn run(context: &mut Context, alter: &AlterTable) -> Result<()> {
     if matches!(alter.kind, ObjectKind::Table | ObjectKind::Index)
@@ -353,7 +352,7 @@ pub(super) fn fill_column(
             let value = evaluate(&value, &[], context)?;
             table.work.validate |= column.not_null && value.is_null();
             let mut stored = Vec::new();
-            encode(&value, &mut stored);
+            encode_at_level(&value, context.transaction()?.feature_level(), &mut stored);
             table.relation.columns[position].missing = Some(stored);
             // Another change of the statement may write all rows again.
             table.work.values.push((position, Expr::Constant(value)));

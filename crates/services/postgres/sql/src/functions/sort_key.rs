@@ -147,6 +147,7 @@ impl Expr {
 fn key_of(value: &Datum, order: &Datum, context: &mut Context) -> Result<Datum> {
     let text = match (value, order) {
         (Datum::Text(text), Datum::Text(_)) => text,
+        (Datum::Padded(padded), Datum::Text(_)) => &padded.text,
         (Datum::Folded(folded), Datum::Text(_)) => &folded.small,
         (Datum::Array(array), _) => {
             let values = array.values.iter().map(|value| key_of(value, order, context));

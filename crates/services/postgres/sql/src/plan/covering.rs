@@ -115,5 +115,7 @@ fn fixed_by(table: &Relation, condition: &Expr) -> Option<(usize, Datum)> {
 }
 
 fn form_of(table: &Relation, column: usize) -> Option<KeyForm> {
-    KeyForm::of(table.columns.get(column)?.data_type.oid)
+    let data_type = table.columns.get(column)?.data_type;
+    // A key lacks the trailing blanks, and only a length tells how many there are.
+    KeyForm::of(data_type.oid).filter(|_| data_type.oid != oid::BPCHAR || data_type.modifier >= 0)
 }

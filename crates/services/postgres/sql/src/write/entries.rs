@@ -382,7 +382,7 @@ impl IndexWriter {
 pub(crate) fn is_identical(one: &Datum, other: &Datum) -> bool {
     match one {
         Datum::Null | Datum::Bool(_) | Datum::Int(_) | Datum::Text(_) | Datum::Bytes(_) => {
-            one == other
+            one == other && !matches!(other, Datum::Padded(_))
         }
         _ => encode_row(std::slice::from_ref(one)) == encode_row(std::slice::from_ref(other)),
     }

@@ -15,6 +15,7 @@ use sql_transactions::{Check, Pieces, REFERENCE_BYTES, RowName};
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::{category, oid};
 use sql_types::value::datum::{Datum, Row};
+use sql_types::value::padded::without_blanks;
 use sql_types::value::row_encoding::{
     Field, VERSION_BYTES, encode, encode_row, encode_version, encoded_bytes, fields, is_old,
     split_version,
@@ -30,6 +31,8 @@ use crate::limits::{COLUMNS, INLINE_BYTES, PIECE_BYTES};
 use crate::outcome::Result;
 use crate::plan::{Expr, Node};
 
+/// From this feature level on, rows keep the trailing blanks of a `bpchar` without a length.
+const PADDED_LEVEL: u32 = 8;
 /// Beyond this size, a row keeps only values that are no longer than a reference.
 const CROWDED_BYTES: usize = PIECE_BYTES / 2;
 /// A reference with its tag and length.
@@ -268,6 +271,12 @@ impl TableWriter {
     }
 }
 
+/// Encodes a value so that all nodes of a cluster with this feature level can read it.
+pub(crate) fn encode_at_level(value: &Datum, level: u32, out: &mut Vec<u8>) {
+    let trimmed = (level < PADDED_LEVEL).then(|| without_blanks(value)).flatten();
+    encode(trimmed.as_ref().unwrap_or(value), out);
+}
+
 /// Encodes a row, and writes its large values.
 struct RowBuilder {
     key: Bytes,
@@ -277,6 +286,7 @@ struct RowBuilder {
     encoded: Vec<u8>,
     columns: u16,
     is_old: bool,
+    level: u32,
 }
 
 impl RowBuilder {
@@ -291,13 +301,13 @@ impl RowBuilder {
         if level >= VERSIONS_LEVEL {
             encode_version(version, &mut encoded);
         }
-        Ok(Self { key, name, inline_bytes, encoded, columns: 0, is_old: true })
+        Ok(Self { key, name, inline_bytes, encoded, columns: 0, is_old: true, level })
     }
 
     fn push_value(&mut self, value: &Datum, context: &mut Context) -> Result<()> {
         let start = self.encoded.len();
         self.is_old &= is_old(value);
-        encode(value, &mut self.encoded);
+        encode_at_level(value, self.level, &mut self.encoded);
         self.end_value(start, context)
     }
 
@@ -311,7 +321,7 @@ impl RowBuilder {
     ) -> Result<bool> {
         context.work.reserve_for(slice::from_ref(old), 2)?;
         let start = self.encoded.len();
-        encode(value, &mut self.encoded);
+        encode_at_level(value, self.level, &mut self.encoded);
         if self.encoded[start..] == encode_row(slice::from_ref(old)) {
             self.encoded.truncate(start);
             self.encoded.shrink_to_fit();

@@ -1,6 +1,6 @@
-//! Matching of `char(n)`: patterns see the blanks that fill it up, unlike comparisons.
+//! Functions of `char(n)` that see the blanks that fill it up, unlike comparisons.
 //!
-//! These blanks are not stored. The type of the call tells how many there are.
+//! The text lacks these blanks. The type of the call or the value tells how many there are.
 
 use crate::functions::{CallContext, Function, Signature, function};
 use crate::value::data_type::oid::*;
@@ -11,6 +11,10 @@ use crate::work::Result;
 use super::operator::{is_similar, like, matches, quantified};
 
 pub static FUNCTIONS: &[Function] = &[
+    function("octet_length", &[BPCHAR], INT4, |_, a, s| {
+        let bytes = a[0].as_text().len() + padding(&a[0], s.arguments[0]);
+        Ok(Datum::Int(bytes as i64))
+    }),
     function("~", &[BPCHAR, TEXT], BOOL, |c, a, s| {
         padded(c, a, s).and_then(|a| matches(c, &a, false))
     }),
@@ -46,8 +50,7 @@ fn padded(
 ) -> Result<Vec<Datum>> {
     let mut arguments = arguments.to_vec();
     for (value, kind) in arguments.iter_mut().zip(&signature.arguments) {
-        let Datum::Text(text) = &*value else { continue };
-        let blanks = padding(text, *kind);
+        let (text, blanks) = (value.as_text(), padding(value, *kind));
         if blanks > 0 {
             context.charge(blanks / 64)?;
             *value = Datum::text(format!("{text}{}", " ".repeat(blanks)));

@@ -85,7 +85,9 @@ pub fn write(value: &Datum, data_type: DataType, forms: &Forms<'_>, out: &mut Ve
         }
         (Datum::Record(record), _) => write_record(record, data_type, forms, out),
         (Datum::Text(text), oid::BIT | oid::VARBIT) => super::bits::write_binary(text, out),
-        (Datum::Text(_), _) => super::text_form::output(value, data_type, forms, out),
+        (Datum::Text(_) | Datum::Padded(_), _) => {
+            super::text_form::output(value, data_type, forms, out)
+        }
     }
 }
 

@@ -40,6 +40,7 @@ pub fn check_added(array: &Array, added: &Datum, work: &Work) -> Result<(), Erro
 pub fn copied_bytes(value: &Datum) -> usize {
     match value {
         Datum::Text(text) => text.len(),
+        Datum::Padded(padded) => padded.text.len(),
         Datum::Folded(folded) => folded.text.len(),
         Datum::Bytes(bytes) => bytes.len(),
         Datum::Json(Jsonb::Tree(tree)) => json_footprint(tree),

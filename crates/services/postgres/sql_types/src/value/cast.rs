@@ -14,7 +14,8 @@ use super::interval::Interval;
 use super::interval_text::Range;
 use super::json::Json;
 use super::numeric::Numeric;
-use super::text_form::{Forms, input, string_bytes, to_text_within};
+use super::padded::{loses_length, with_blanks};
+use super::text_form::{Forms, input, padding, string_bytes, to_text_within};
 use super::zoned_time::ZonedTime;
 use crate::error::{Error, state};
 use crate::limits;
@@ -122,7 +123,11 @@ pub fn cast(
         return Ok(value);
     }
     if let (Datum::Array(array), Some(element)) = (&value, element_of(to.oid)) {
-        let mut array = cast_array(array, DataType::new(element, to.modifier), how, forms)?;
+        // Only the elements of a `char(n)` depend on their modifier.
+        let modifier = if array.element == oid::BPCHAR { from.modifier } else { -1 };
+        let elements = [(array.element, modifier), (element, to.modifier)];
+        let mut array =
+            cast_array(array, elements.map(|it| DataType::new(it.0, it.1)), how, forms)?;
         if is_catalog_vector(to.oid) {
             array = as_vector(array, to)?;
         }
@@ -131,6 +136,11 @@ pub fn cast(
     if let (Datum::Record(record), Some(_)) = (&value, relation_of_rows(to.oid)) {
         return to_row(record, to, how, forms);
     }
+    let value = match value {
+        Datum::Text(ref text) if loses_length(from, to) => with_blanks(text, padding(&value, from)),
+        Datum::Padded(padded) if to.oid != oid::BPCHAR => Datum::Text(padded.text),
+        value => value,
+    };
     if super::rare_casts::strictness(from.oid, to.oid).is_some()
         && let Some(converted) = super::rare_casts::cast(&value, from, to, forms)
     {
@@ -270,11 +280,10 @@ fn to_row(
 
 fn cast_array(
     array: &Array,
-    to: DataType,
+    [from, to]: [DataType; 2],
     how: Strictness,
     forms: &Forms<'_>,
 ) -> Result<Array, Error> {
-    let from = DataType::plain(array.element);
     let values = array.values.iter().map(|value| cast(value.clone(), from, to, how, forms));
     let values: Vec<Datum> = values.collect::<Result<_, _>>()?;
     let bytes = values.iter().map(|value| string_bytes(value, to));
@@ -389,6 +398,10 @@ fn between_times(value: i64, from: u32, to: u32, forms: &Forms<'_>) -> Result<Da
 /// Makes a value of the right type obey its modifier: length, precision, digits of a second.
 pub fn fit(value: Datum, to: DataType, how: Strictness) -> Result<Datum, Error> {
     match (&value, to.oid) {
+        (Datum::Text(text), oid::BPCHAR) if to.modifier < 0 => Ok(with_blanks(text, 0)),
+        (Datum::Padded(padded), oid::BPCHAR) if to.modifier >= 0 => {
+            fit(Datum::Text(padded.text.clone()), to, how)
+        }
         (Datum::Text(text), oid::VARCHAR | oid::BPCHAR) => {
             let trimmed = if to.oid == oid::BPCHAR { text.trim_end_matches(' ') } else { text };
             let fitting = fit_text(trimmed, to, how)?;

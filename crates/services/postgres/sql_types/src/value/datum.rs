@@ -12,6 +12,7 @@ use super::interval::Interval;
 use super::json::Json;
 use super::jsonb::Jsonb;
 use super::numeric::Numeric;
+use super::padded::Padded;
 use crate::error::{Error, state};
 
 #[derive(Clone, Debug, Default)]
@@ -25,6 +26,8 @@ pub enum Datum {
     Numeric(Box<Numeric>),
     /// Without the blanks that fill up a char(n).
     Text(Arc<str>),
+    /// A `bpchar` without a length that ends with blanks.
+    Padded(Padded),
     /// bytea and uuid.
     Bytes(Arc<[u8]>),
     Interval(Interval),
@@ -63,6 +66,7 @@ impl Record {
 fn quoted_bytes_max(values: &[Datum]) -> usize {
     let of_one = |value: &Datum| match value {
         Datum::Text(text) | Datum::Folded(Folded { text, .. }) => text.len() + 3,
+        Datum::Padded(Padded { text, blanks }) => text.len() + blanks + 3,
         Datum::Record(record) => record.text_bytes_max().saturating_add(3),
         Datum::Array(array) => quoted_bytes_max(&array.values).saturating_add(3),
         _ => 3,
@@ -141,7 +145,9 @@ impl Datum {
     /// The text of a textual type, empty for others.
     pub fn as_text(&self) -> &str {
         match self {
-            Self::Text(text) | Self::Folded(Folded { text, .. }) => text,
+            Self::Text(text)
+            | Self::Folded(Folded { text, .. })
+            | Self::Padded(Padded { text, .. }) => text,
             _ => "",
         }
     }
@@ -192,6 +198,8 @@ impl Datum {
             // Rows often share a long text.
             (Self::Text(left), Self::Text(right)) if Arc::ptr_eq(left, right) => Ordering::Equal,
             (Self::Text(left), Self::Text(right)) => left.as_bytes().cmp(right.as_bytes()),
+            (Self::Padded(_), Self::Padded(_) | Self::Text(_))
+            | (Self::Text(_), Self::Padded(_)) => self.as_text().cmp(other.as_text()),
             (Self::Folded(left), Self::Folded(right)) => left.cmp(right),
             (Self::Bool(left), Self::Bool(right)) => left.cmp(right),
             (Self::Float(left), Self::Float(right)) => compare_floats(*left, *right),

@@ -164,6 +164,7 @@ fn encode_value(value: &Datum, format: KeyFormat, out: &mut Vec<u8>) {
         Datum::Float(value) => put_float(*value, out),
         Datum::Numeric(_) => put_numeric(value, out),
         Datum::Text(text) => put_escaped(text.as_bytes(), out),
+        Datum::Padded(padded) => put_escaped(padded.text.as_bytes(), out),
         Datum::Folded(folded) => put_escaped(folded.small.as_bytes(), out),
         Datum::Bytes(bytes) => put_escaped(bytes, out),
         Datum::Interval(interval) => {

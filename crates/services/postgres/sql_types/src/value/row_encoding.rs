@@ -16,6 +16,7 @@ use super::folded::Folded;
 use super::interval::Interval;
 use super::jsonb::Jsonb;
 use super::numeric::Numeric;
+use super::padded::with_blanks;
 use crate::error::{Error, state};
 use crate::work::check_memory;
 
@@ -40,6 +41,8 @@ const WIDE_NUMERIC: u8 = 13;
 const APART: u8 = 14;
 /// Begins a table's row that has a version, and is no value.
 const VERSION: u8 = 15;
+/// A `bpchar` without a length, with its trailing blanks. It needs feature level 8.
+const PADDED: u8 = 16;
 
 /// A version with its tag.
 pub const VERSION_BYTES: usize = 5;
@@ -151,6 +154,12 @@ pub fn encode(value: &Datum, out: &mut Vec<u8>) {
         Datum::Text(text) => {
             out.push(TEXT);
             put_bytes(text.as_bytes(), out);
+        }
+        Datum::Padded(padded) => {
+            out.push(PADDED);
+            put_number((padded.text.len() + padded.blanks) as u64, out);
+            out.extend_from_slice(padded.text.as_bytes());
+            out.resize(out.len() + padded.blanks, b' ');
         }
         Datum::Folded(folded) => {
             out.push(FOLDED);
@@ -387,7 +396,7 @@ impl<'a> Reader<'a> {
             NULL | FALSE | TRUE => Some(()),
             INT => self.number().map(drop),
             FLOAT => self.take(8).map(drop),
-            TEXT | FOLDED | BYTES | JSON | WIDE_NUMERIC | APART => self.bytes().map(drop),
+            TEXT | PADDED | FOLDED | BYTES | JSON | WIDE_NUMERIC | APART => self.bytes().map(drop),
             NUMERIC => self.number().and_then(|_| self.take(16)).map(drop),
             INTERVAL => (0..3).try_for_each(|_| self.number().map(drop)),
             kind @ (ARRAY | RECORD) if depth <= crate::limits::STORED_DEPTH => {
@@ -418,6 +427,7 @@ impl<'a> Reader<'a> {
             }
             WIDE_NUMERIC => Datum::numeric(Numeric::parse(self.text()?)?.ok()?),
             TEXT => Datum::text(self.text()?),
+            PADDED => with_blanks(&self.text()?.into(), 0),
             FOLDED => Datum::Folded(Folded::new(self.text()?)),
             BYTES => Datum::Bytes(self.bytes()?.into()),
             INTERVAL => Datum::Interval(Interval {
@@ -462,6 +472,7 @@ mod tests {
             Datum::numeric(Numeric::parse("-1.5e100").unwrap().unwrap()),
             Datum::numeric(Numeric::NotANumber),
             Datum::text("naïve"),
+            with_blanks(&"a".into(), 2),
             Datum::Interval(Interval { months: 1, days: -300, micros: 5 }),
             Datum::Record(Arc::new(Record { fields: Arc::from([]), values: vec![Datum::Int(1)] })),
             Datum::array(23, vec![Datum::Int(1), Datum::Null]),

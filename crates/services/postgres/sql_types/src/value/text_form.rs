@@ -376,9 +376,9 @@ pub(super) fn write<E>(
         Datum::Int(value) => write_int(*value, data_type, forms, out),
         Datum::Float(value) => write_float(*value, data_type.oid == oid::FLOAT4, forms.style, out),
         Datum::Numeric(value) => out.extend_from_slice(value.to_string().as_bytes()),
-        Datum::Text(text) => {
-            out.extend_from_slice(text.as_bytes());
-            out.resize(out.len() + padding(text, data_type), b' ');
+        Datum::Text(_) | Datum::Padded(_) => {
+            out.extend_from_slice(value.as_text().as_bytes());
+            out.resize(out.len() + padding(value, data_type), b' ');
         }
         Datum::Bytes(bytes) if data_type.oid == oid::UUID => write_uuid(bytes, out),
         Datum::Bytes(_) if data_type.oid == oid::PG_LSN => log_position::write_text(value, out),
@@ -419,20 +419,22 @@ pub(super) fn write<E>(
     check(out.len())
 }
 
-/// The blanks that fill up a char(n).
-pub(crate) fn padding(text: &str, data_type: DataType) -> usize {
-    if data_type.oid != oid::BPCHAR || data_type.modifier <= 4 {
-        return 0;
+/// The trailing blanks of a `char(n)` or `bpchar`, which its text lacks.
+pub(crate) fn padding(value: &Datum, data_type: DataType) -> usize {
+    match (value, data_type.oid, data_type.modifier) {
+        (Datum::Padded(padded), oid::BPCHAR, _) => padded.blanks,
+        (Datum::Text(text), oid::BPCHAR, modifier @ 5..) => {
+            ((modifier - 4).unsigned_abs() as usize).saturating_sub(text.chars().count())
+        }
+        _ => 0,
     }
-    let length = (data_type.modifier - 4).unsigned_abs() as usize;
-    length.saturating_sub(text.chars().count())
 }
 
 /// The bytes of all strings in a value once they are written. In memory they may take far less:
 /// padding is left out, and elements can share a string.
 pub(crate) fn string_bytes(value: &Datum, data_type: DataType) -> usize {
     match value {
-        Datum::Text(text) => text.len() + padding(text, data_type),
+        Datum::Text(_) | Datum::Padded(_) => value.as_text().len() + padding(value, data_type),
         Datum::Folded(folded) => folded.text.len(),
         Datum::Bytes(bytes) => bytes.len(),
         Datum::Array(array) => {

@@ -32,7 +32,7 @@ pub(super) fn as_char(mut one: Typed) -> Typed {
 }
 
 impl Binder<'_> {
-    pub(super) fn in_list_with_floats(&mut self, value: Typed, list: Vec<Typed>) -> Result<Typed> {
+    pub(super) fn in_mixed_list(&mut self, value: Typed, list: Vec<Typed>) -> Result<Typed> {
         let (constants, mut others): (Vec<_>, Vec<_>) =
             list.into_iter().partition(|one| one.expr.columns().is_empty());
         let mut alternatives = Vec::new();

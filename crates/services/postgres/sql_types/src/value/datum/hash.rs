@@ -21,7 +21,7 @@ impl Hash for Datum {
             Self::Int(_) | Self::Float(_) | Self::Numeric(_) => {
                 state.write_u64(canonical_bits(self.as_float()));
             }
-            Self::Text(text) => text.as_bytes().hash(state),
+            Self::Text(_) | Self::Padded(_) => self.as_text().as_bytes().hash(state),
             Self::Folded(folded) => folded.small.as_bytes().hash(state),
             Self::Bytes(bytes) => bytes.hash(state),
             Self::Interval(interval) => interval.length().hash(state),
