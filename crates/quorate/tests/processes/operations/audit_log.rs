@@ -234,6 +234,10 @@ fn changes_have_events(node: &Node) {
     }
     anybody.eventually(&format!("topics create orders --kafka {kafka}"));
     anybody.done(&format!("topics delete orders --kafka {kafka}"));
+    let mut producer = std::net::TcpStream::connect(&kafka).expect("it listens");
+    let metadata_v1 = b"\0\0\0\x17\0\x03\0\x01\0\0\0\x01\0\0\0\0\0\x01\0\x07implied";
+    std::io::Write::write_all(&mut producer, metadata_v1).expect("it reads");
+    std::io::Read::read_exact(&mut producer, &mut [0; 4]).expect("it answers");
     anybody.eventually(&format!("queue set q --rate 1 --temporal {}", node.at("temporal")));
     for command in ["config set maxmemory-policy noeviction", "flushdb", "function flush"] {
         ask_redis(&node.at("redis"), command);
@@ -257,6 +261,7 @@ fn changes_have_events(node: &Node) {
         "s3||ok|CreateBucket web",
         "kafka||ok|CreateTopics orders",
         "kafka||ok|DeleteTopics orders",
+        "kafka||ok|Metadata creates implied",
         "temporal||ok|LimitQueue in namespace default",
         "redis||ok|CONFIG SET maxmemory-policy=noeviction",
         "redis||ok|FLUSHDB in Redis database 0",

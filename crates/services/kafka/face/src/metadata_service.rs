@@ -56,7 +56,10 @@ impl Dispatch {
                         && self.colliding(&name, who).is_none()
                     {
                         match self.create(&name, self.default_partitions(), BTreeMap::new()).await {
-                            Ok(_) => directory = self.directory(),
+                            Ok(_) => {
+                                self.audit_change(who, &format!("Metadata creates {name}"), None);
+                                directory = self.directory();
+                            }
                             Err(error) => tracing::debug!(name, %error, "a topic was not created"),
                         }
                     }
