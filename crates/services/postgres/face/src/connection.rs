@@ -39,6 +39,7 @@ use node::{Access, NodeHandle, SecureStream, TraceParent};
 use rare_event::RareEvent;
 use relay::Relay;
 use sql::{Error, Request, Session, SqlState, TransactionStatus, state};
+use sql_tasks::SessionList;
 use sql_tasks::{SessionRunner, passed};
 use std::io;
 use std::net::SocketAddr;
@@ -309,6 +310,11 @@ impl Connection {
     ) -> Result<(), Ended> {
         let status = session.transaction_status();
         if status == TransactionStatus::Idle {
+            if self.inbox.is_in_use() {
+                let Shared { notifications, tables, sessions, .. } = &*self.shared;
+                let lost = notifications.catch_up(self.registration.number, &*self.host, tables);
+                lost.await.into_iter().for_each(|session| sessions.end(session));
+            }
             self.put_notifications(runner).await?;
         }
         runner.get_ready(status).await;

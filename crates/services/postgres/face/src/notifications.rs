@@ -10,10 +10,11 @@ use bytes::Bytes;
 use sql_rows::{FeedPosition, Timestamp};
 use sql_tasks::SessionList;
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use table_tasks::{Notification, NotificationBatch, Tables};
-use tasks::SharedHost;
+use tasks::{Host, SharedHost};
 use tokio::sync::{Notify, watch};
 
 /// Pause before the rows are read again after that has failed.
@@ -49,9 +50,15 @@ struct Listener {
 pub(crate) struct Inbox {
     waiting: Mutex<(Vec<Arc<Notification>>, usize)>,
     pub(crate) changes: Notify,
+    has_listened: AtomicBool,
 }
 
 impl Inbox {
+    /// Whether its session may listen. Asking takes no lock that all sessions share.
+    pub(crate) fn is_in_use(&self) -> bool {
+        self.has_listened.load(Ordering::Relaxed)
+    }
+
     fn waiting(&self) -> MutexGuard<'_, (Vec<Arc<Notification>>, usize)> {
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -91,6 +98,7 @@ impl Notifications {
             state.listeners.remove(&session);
             return;
         };
+        inbox.has_listened.store(true, Ordering::Relaxed);
         let since = FeedPosition { at: *since, key: LAST_KEY };
         let (is_first, channels) = (state.listeners.is_empty(), channels.clone());
         let (told, inbox) = (since.clone(), Arc::clone(inbox));
@@ -112,6 +120,23 @@ impl Notifications {
             // The sender lives as long as this.
             let _ = self.passed.subscribe().wait_for(|passed| *passed >= at).await;
         }
+    }
+
+    /// If the session listens, passes on what this node has applied, ahead of the task that follows
+    /// the commits. Returns the sessions that have to end.
+    pub(crate) async fn catch_up(
+        &self,
+        session: u64,
+        host: &dyn Host,
+        tables: &Tables,
+    ) -> Vec<u64> {
+        let from = {
+            let state = self.state();
+            state.listeners.contains_key(&session).then(|| state.next.clone())
+        };
+        let Some(from) = from else { return Vec::new() };
+        let batch = Box::pin(tables.applied_notifications(host, &from)).await;
+        batch.map_or_default(|batch| self.pass_on(batch, &from))
     }
 
     /// Passes on notifications. Returns the sessions that would miss some, or whose database was

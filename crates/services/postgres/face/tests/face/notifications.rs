@@ -13,6 +13,18 @@ fn process_id(client: &mut Client) -> i32 {
 }
 
 #[test]
+fn the_next_answer_brings_a_committed_notification() {
+    let server = Server::start();
+    let (mut listener, mut sender) = (server.log_in(), server.log_in());
+    listener.query("listen a");
+    for _ in 0..20 {
+        sender.query("notify a");
+        listener.send(&[(b'Q', b"select 1\0")]);
+        assert_eq!(kinds(&listener.until(b'Z')).matches('A').count(), 1);
+    }
+}
+
+#[test]
 fn listeners_are_told_between_transactions() {
     let server = Server::start();
     let (mut listener, mut sender) = (server.log_in(), server.log_in());

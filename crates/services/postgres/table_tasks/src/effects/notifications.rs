@@ -62,16 +62,10 @@ impl Tables {
     ) -> Result<NotificationBatch, String> {
         let first = self.first().ok_or("the tables were never read")?;
         let seen = host.visible(first);
-        let from = after.clone();
-        let found = host.read(move |engine| {
-            let reader = Reader::open(engine, first)?;
-            Ok::<_, StoreFailure>((read(&reader, &from)?, removed(&reader)?))
-        });
-        let found = found.await.ok_or("the node stops")?;
-        let (feed, removed) = found.map_err(|error| error.to_string())?;
-        if feed.rows.is_empty() {
+        let batch = batch(host, first, after).await?;
+        if batch.told.is_empty() {
             if host.engine().holds(first) {
-                if feed.next <= *after {
+                if batch.next <= *after {
                     let rest = host.pause(LISTENING_INTERVAL);
                     first_of(host.applied_beyond(first, seen), rest).await;
                 }
@@ -84,13 +78,38 @@ impl Tables {
                 asked.map_err(|error| error.to_string())?;
             }
         }
-        let told = feed.rows.into_iter().filter_map(|(position, value)| {
-            let notification = Notification::decode(value).ok()?;
-            Some((position, notification))
-        });
-        let missed = (after.at < removed).then_some(removed);
-        Ok(NotificationBatch { told: told.collect(), next: feed.next, missed })
+        Ok(batch)
     }
+
+    /// The same without a wait. `None` unless this member has a copy that it can read.
+    pub async fn applied_notifications(
+        &self,
+        host: &dyn Host,
+        after: &FeedPosition,
+    ) -> Option<NotificationBatch> {
+        let first = self.first().filter(|first| host.engine().holds(*first))?;
+        batch(host, first, after).await.ok()
+    }
+}
+
+async fn batch(
+    host: &dyn Host,
+    first: GroupId,
+    after: &FeedPosition,
+) -> Result<NotificationBatch, String> {
+    let from = after.clone();
+    let found = host.read(move |engine| {
+        let reader = Reader::open(engine, first)?;
+        Ok::<_, StoreFailure>((read(&reader, &from)?, removed(&reader)?))
+    });
+    let found = found.await.ok_or("the node stops")?;
+    let (feed, removed) = found.map_err(|error| error.to_string())?;
+    let told = feed.rows.into_iter().filter_map(|(position, value)| {
+        let notification = Notification::decode(value).ok()?;
+        Some((position, notification))
+    });
+    let missed = (after.at < removed).then_some(removed);
+    Ok(NotificationBatch { told: told.collect(), next: feed.next, missed })
 }
 
 /// Removes old notifications whenever this member leads, until it is dropped.
