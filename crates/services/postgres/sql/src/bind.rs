@@ -385,6 +385,7 @@ impl<'a> Binder<'a> {
             }
             Some(relation) => {
                 self.context.check_past(&[relation.oid])?;
+                self.context.check_revocations(&[relation.oid], false)?;
                 // No statement writes to one, and a refresh lets its readers pass.
                 if relation.kind != RelationKind::MaterializedView {
                     self.context.note_resolved(relation.oid);

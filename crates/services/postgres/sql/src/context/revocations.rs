@@ -26,7 +26,7 @@ pub(super) struct Rules {
 pub(super) type ChangedRules = Option<Arc<[Rules; 2]>>;
 
 impl Context {
-    /// Must come before a plan uses these relations, and perhaps calls functions of users.
+    /// Must come before a statement uses these relations, and perhaps calls functions of users.
     #[inline]
     pub(crate) fn check_revocations(&mut self, relations: &[u32], calls: bool) -> Result<()> {
         let state = &self.transaction;
@@ -102,12 +102,16 @@ fn lost_by(role: &str, rules: &[Rules; 2], relations: &[u32], calls: bool) -> Op
 
 fn is_narrowed([before, after]: &[Principal; 2], [old, new]: [&Relation; 2]) -> bool {
     let loses = |wanted| {
-        old.live_columns().any(|(at, _)| {
+        let of_column = |(at, _)| {
             before.has_on_column(wanted, old, at) && !after.has_on_column(wanted, new, at)
-        })
+        };
+        before.has(wanted, old.securable()) && !after.has(wanted, new.securable())
+            || old.live_columns().any(of_column)
     };
-    let privileges =
-        [Privileges::SELECT, Privileges::INSERT, Privileges::UPDATE, Privileges::DELETE];
+    let privileges = {
+        use Privileges as P;
+        [P::SELECT, P::INSERT, P::UPDATE, P::DELETE, P::TRUNCATE, P::USAGE]
+    };
     let applying = |role: &Principal, table: &Relation| {
         let policies = table.row_security.policies.iter();
         let own = policies.filter(|policy| policy.roles.iter().any(|name| role.inherits(name)));

@@ -68,6 +68,7 @@ pub(super) static FUNCTIONS: &[Function] = &[
 
 fn require(context: &mut Context, name: &Datum, one_of: Privileges) -> Result<()> {
     let (relation, _) = sequence(context, name)?;
+    context.check_revocations(&[relation.oid], false)?;
     context.require(one_of, relation.securable())
 }
 

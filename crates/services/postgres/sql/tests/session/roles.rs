@@ -53,6 +53,26 @@ fn an_open_snapshot_loses_what_is_revoked_and_outlasts_other_changes() {
 }
 
 #[test]
+fn an_open_snapshot_cannot_copy_or_count_after_a_revoke() {
+    for statement in
+        ["copy t to stdout", "copy (table t) to stdout", "select nextval(number) from n"]
+    {
+        let mut host = MemoryHost::default();
+        let mut owner = host.connect();
+        run(
+            &mut owner,
+            "create user ann; create table t (a int); create sequence s;
+             create table n as select 's'::regclass as number;
+             grant select on t, n to ann; grant usage on s to ann",
+        );
+        let mut ann = host.connect_as("ann");
+        run(&mut ann, "begin isolation level repeatable read; table t");
+        run(&mut owner, "revoke all on t, s from ann");
+        fails(&ann.query(statement, ""), "40001");
+    }
+}
+
+#[test]
 fn a_stored_expression_needs_the_schema_of_its_type() {
     let mut client = MemoryHost::default().connect();
     run(
