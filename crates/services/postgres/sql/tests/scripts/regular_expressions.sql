@@ -19,3 +19,4 @@ select t, t ~* 's' a, t ~* '[a-z]' b, t ~* '[^s]' c, t ~* 'ſ' d, t ~* 'σ' e, t
 select 'aA' ~* '^(a)\1$' a, 'aA' ~ '^(a)\1$' b, 'A.' ~* '(?q)a.' c, 'Ab' ~* '(?q)a.' d;
 -- A pattern that backtracks takes the longest match too.
 select substring('xab' from '(?<=x)(?:a|ab)'), regexp_replace('abcd abc', '(?=a)(ab|abcd|abc)', '<\1>', 'g'), substring('foobar' from '(?:f|foob)(?:oo)?\w{0,1}(?!z)'), regexp_match('aaaa', '(a|aa)\1');
+select substring('Please contact customer support today or some other day.' from '(?<=Please )(?:\w+\s?)+');

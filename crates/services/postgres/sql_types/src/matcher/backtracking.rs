@@ -23,12 +23,14 @@ const BYTES_PER_UNIT: usize = 4096;
 const TRACKED_STEPS_MAX: usize = 1 << 30;
 /// A text counts as this long at least, which bounds the memory for the groups.
 const TRACKED_BYTES_MIN: usize = 1 << 10;
+/// A nested quantifier has too many ways to try them all. The first match then stands.
+const LONGEST_STEPS: usize = 10_000;
 /// Fewer groups cost little.
 const UNTRACKED_GROUPS: usize = 10;
 
 pub(super) struct Backtracking {
     regex: Box<fancy_regex::Regex>,
-    /// Finds the matches instead, if the first one may not be the longest. It tries all ways.
+    /// Tries all ways to match at one place, if the first one may not be the longest.
     longest: Option<Box<fancy_regex::Regex>>,
     /// Groups times parts of the pattern.
     tracked: usize,
@@ -45,7 +47,7 @@ impl Backtracking {
         let build = |is_longest| {
             let built = fancy_regex::RegexBuilder::new(&translation.pattern)
                 .delegate_size_limit(limits::REGEX_BYTES)
-                .backtrack_limit(limits::REGEX_STEPS)
+                .backtrack_limit(if is_longest { LONGEST_STEPS } else { limits::REGEX_STEPS })
                 .leftmost_longest(is_longest)
                 .build();
             built.map(Box::new).map_err(|error| refused(&error.to_string()))
@@ -73,8 +75,11 @@ impl Backtracking {
         meter: Meter<'_>,
     ) -> Result<Option<Vec<Option<Range<usize>>>>> {
         self.search(text, meter, |text| {
-            let regex = self.longest.as_ref().unwrap_or(&self.regex);
-            let found = regex.captures_from_pos(text, start).ok()?;
+            let first = self.regex.captures_from_pos(text, start).ok()?;
+            let from = first.as_ref().and_then(|first| first.get(0)).map(|whole| whole.start);
+            let longest = self.longest.as_ref().zip(from);
+            let found =
+                longest.and_then(|(it, from)| it.captures_from_pos(text, from).ok()?).or(first);
             Some(found.map(|found| (0..self.groups()).map(|number| found.get(number)).collect()))
         })
     }
