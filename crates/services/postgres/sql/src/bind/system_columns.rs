@@ -11,6 +11,7 @@ use sql_types::value::data_type::{DataType, oid};
 use sql_types::value::datum::Datum;
 
 use super::from::table_columns;
+use super::optional_rows::Presence;
 use super::scope::ScopeColumn;
 use super::writes::target::Target;
 use super::{Binder, Typed};
@@ -158,9 +159,24 @@ impl Binder<'_> {
                 // No grant on single columns covers it.
                 let guards: Vec<_> =
                     columns.iter().filter(is_of_table).map(|it| it.guard).collect();
+                let is_optional = stored.is_some_and(|it| it.presence == Presence::Optional);
+                let is_key = |it: &ScopeColumn| {
+                    it.origin.1 == ROW_KEY && stored.is_some_and(|own| own.table == it.table)
+                };
+                let key = columns.iter().position(is_key).filter(|_| is_optional);
                 guards.into_iter().for_each(|guard| self.use_guard(guard));
-                self.note_constant_column(depth);
-                return Some(found);
+                if is_optional {
+                    self.wanted_system_columns = self.wanted_system_columns.max(SystemColumns::Key);
+                }
+                let Some(key) = key else {
+                    self.note_constant_column(depth);
+                    return Some(found);
+                };
+                // It is NULL where an outer join has found no row.
+                let is_missing = Expr::IsNull(Box::new(self.column_at(depth, key).expr));
+                let branches = vec![(is_missing, Expr::Constant(Datum::Null))];
+                let expr = Expr::Case { branches, otherwise: Box::new(found.expr) };
+                return Some(Typed { expr, ..found });
             }
             if number == XMIN {
                 let catalog = &self.context.known_catalog;

@@ -19,5 +19,7 @@ with listed as (select body from notes where owner = 1) select id, listed from o
 create view shown as select id, to_json(l) as whole from owners left join loose l on id = 1;
 select * from shown order by id;
 select id, l from owners left join loose l on id = 1 order by id for update of owners;
+select id, l.tableoid::regclass from owners left join loose l on id = 1 order by id;
+select l.tableoid::regclass, count(*) from owners left join loose l on id = 1 group by l.tableoid order by 1;
 -- As a whole document, an empty array sorts first.
 select doc from (values ('1'::jsonb), ('[]'), ('null'), ('[[]]'), ('[null]'), ('{}'), ('"a"')) as docs (doc) order by doc;
