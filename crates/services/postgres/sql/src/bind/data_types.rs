@@ -341,11 +341,13 @@ impl Binder<'_> {
     }
 }
 
-/// Undoes the cast that gives a `char(n)` its blanks, for a use that ignores them. An index on the
+/// Undoes the implicit cast that gives a `char(n)` its blanks, for a use that ignores them. An index on the
 /// value then still serves a comparison.
 pub(super) fn without_padding(expr: Expr) -> Expr {
     match expr {
-        Expr::Cast { value, from, to, .. } if loses_length(from, to) => *value,
+        Expr::Cast { value, from, to, how: Strictness::Implicit } if loses_length(from, to) => {
+            *value
+        }
         other => other,
     }
 }

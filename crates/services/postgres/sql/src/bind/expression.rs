@@ -340,12 +340,14 @@ impl Binder<'_> {
             });
             results.push(self.expression(&branch.result)?);
         }
-        results.push(match otherwise {
+        let otherwise = match otherwise {
             Some(otherwise) => self.expression(otherwise)?,
             None => Typed::new(Expr::Constant(Datum::Null), oid::UNKNOWN),
-        });
+        };
+        // As in PostgreSQL, the type of ELSE counts first.
+        results.insert(0, otherwise);
         let (mut results, data_type) = self.unify(results, "CASE")?;
-        let otherwise = Box::new(results.pop().unwrap_or(Expr::Constant(Datum::Null)));
+        let otherwise = Box::new(results.remove(0));
         let branches = whens.into_iter().zip(results).collect();
         Ok(Typed { expr: operands.around(Expr::Case { branches, otherwise }), data_type })
     }

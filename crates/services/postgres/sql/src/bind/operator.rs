@@ -9,6 +9,7 @@ use sql_types::value::data_type::{
     DataType, array_of, category, display_name, element_of, is_integer, oid,
 };
 use sql_types::value::datum::Datum;
+use sql_types::value::padded::loses_length;
 use sql_types::vector::is_vector;
 
 use super::data_types::without_padding;
@@ -398,14 +399,17 @@ impl Binder<'_> {
             _ => Self::common_type(&both, "ANY")?.oid,
         };
         let array_type = DataType::plain(array_of(common).unwrap_or(array.data_type.oid));
-        let array = self.coerce(array, array_type, Strictness::Explicit)?;
+        let array = match loses_length(array.data_type, array_type) {
+            true => array.expr,
+            false => self.coerce(array, array_type, Strictness::Explicit)?,
+        };
         let as_is = !is_folded
             && matches!(both.map(|kind| category(kind.oid)), ['N', 'N'] | ['S' | 'Z', 'S' | 'Z']);
         let value = match as_is {
             true => value.expr,
             false => self.coerce(value, DataType::plain(common), Strictness::Implicit)?,
         };
-        Ok((without_padding(value), without_padding(array)))
+        Ok((without_padding(value), array))
     }
 
     /// `path <@ ANY (array)` and its like.

@@ -6,6 +6,7 @@ use sql_types::functions::Signature;
 use sql_types::value::cast::Strictness;
 use sql_types::value::data_type::DataType;
 use sql_types::value::datum::Datum;
+use sql_types::value::padded::loses_length;
 
 use super::Node;
 use crate::catalog::Routine;
@@ -249,6 +250,14 @@ macro_rules! children {
 }
 
 impl Expr {
+    /// The value below a cast that only gives a `char(n)` its blanks. Both compare alike.
+    pub(crate) fn unpadded(&self) -> &Self {
+        match self {
+            Self::Cast { value, from, to, .. } if loses_length(*from, *to) => value,
+            other => other,
+        }
+    }
+
     pub(crate) const TRUE: Self = Self::Constant(Datum::Bool(true));
     pub(crate) const FALSE: Self = Self::Constant(Datum::Bool(false));
 

@@ -85,7 +85,7 @@ impl Index {
 /// Whether an expression is one of the index. Guards are added only if it is.
 pub(crate) fn is_same(expr: &Expr, of_index: &Expr, guards: &mut Vec<Guard>) -> bool {
     let before = guards.len();
-    let same = alike(expr, of_index, guards);
+    let same = alike(expr.unpadded(), of_index.unpadded(), guards);
     if !same {
         guards.truncate(before);
     }

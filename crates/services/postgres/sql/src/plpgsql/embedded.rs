@@ -154,7 +154,7 @@ impl Frame {
             return refuse(state::SYNTAX_ERROR, "query has no destination for result data");
         };
         let target = |output: &Parameter| {
-            let mut inputs = call.routine.inputs().zip(&call.arguments);
+            let mut inputs = call.routine.inputs().zip(call.arguments.iter().map(Expr::unpadded));
             match inputs.find(|(input, _)| std::ptr::eq(*input, output)) {
                 Some((_, &Expr::Parameter(slot))) if !self.program.slots[slot].is_constant => {
                     Ok(Target::Variable(slot))

@@ -42,3 +42,9 @@ select long from codes where id = 1;
 create function passed(code char) returns char language sql as 'select code';
 create function assigned(code char) returns text language plpgsql as $$ declare own bpchar := code; fixed char(2) := code; begin return concat(own, '|', fixed, '|', own::text); end $$;
 select passed(short), assigned(short) from codes where id = 1;
+create procedure filled(inout code char(1)) language plpgsql as $$ begin code := 'y'; end $$;
+do $$ declare own char(1); begin call filled(own); raise notice '%', own; end $$;
+-- The type of ELSE counts first.
+select case when id = 1 then short else free end, case when id = 1 then free else long end, case when id = 1 then short else some_text end from codes where id = 1;
+select short::bpchar from codes group by short::bpchar having short::bpchar = 'a';
+select n'abc ' = 'abc', n'abc ' || '|', n'abc ';

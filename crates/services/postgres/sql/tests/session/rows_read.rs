@@ -17,6 +17,22 @@ fn a_deferred_foreign_key_reads_no_siblings() {
     assert!(client.query("insert into sales values (-1, 2)", "").contains("23503"));
 }
 
+#[test]
+fn an_index_serves_a_char_whose_type_has_lost_its_length() {
+    let mut client = MemoryHost::default().connect();
+    client.measure(
+        "create table short (k char(5) primary key); create table long (k char(8) primary key);
+         insert into short select generate_series(1, 300); insert into long table short;
+         create view both_sides as table short union all table long",
+    );
+    for condition in ["k = '7 '", "k in ('7', '8')", "k = any (array['7'::char(2)])"] {
+        for table in ["short", "both_sides"] {
+            let (_, reads) = client.measure(&format!("select * from {table} where {condition}"));
+            assert!(reads.rows < 10, "{table}, {condition}: {reads:?}");
+        }
+    }
+}
+
 const LOCKING_TRIGGER: &str = "
     create table stock (id int primary key); insert into stock select generate_series(1, 100);
     create table sold (id int);

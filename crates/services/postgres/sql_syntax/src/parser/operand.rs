@@ -17,6 +17,13 @@ impl Parser<'_> {
         let token = self.peek();
         let kind = match token.kind {
             TokenKind::Number => self.literal(Literal::Number(token.text.as_ref().to_owned())),
+            // `N'a '` is a `bpchar`. Without trailing blanks it stays untyped, and fits more places.
+            TokenKind::String
+                if token.text.ends_with(' ')
+                    && token.span.of(self.text).starts_with(['n', 'N']) =>
+            {
+                self.typed_string(TypeName::new(Name::new(&["pg_catalog", "bpchar"])))?
+            }
             TokenKind::String => self.literal(Literal::String(token.text.as_ref().to_owned())),
             TokenKind::Bits => self.literal(Literal::Bits(token.text.as_ref().to_owned())),
             TokenKind::Parameter => {
