@@ -248,8 +248,11 @@ impl Applicant {
         let members = &current.cluster.members;
         let is_here =
             |member: &&DiscoveredMember| member.addresses.contains(&self.settings.address);
+        let admitting = views.iter().find(|(_, view)| view.is_current && view.accepts_joins);
+        // Where nodes add themselves, another id may be that of a disk which has just begun to run.
+        let is_from_operator = |id| admitting.is_none() && !is_voter(views, id);
         let action = match members.iter().find(is_here) {
-            Some(own) if !own.has_started && (own.id == self.id || !is_voter(views, own.id)) => {
+            Some(own) if !own.has_started && (own.id == self.id || is_from_operator(own.id)) => {
                 self.check_stopped(own, views)?;
                 return Ok(Step::Join { cluster, own: own.clone(), members: members.clone() });
             }
@@ -263,7 +266,7 @@ impl Applicant {
                 JoinAction::Add { learner: self.was_learner }
             }
         };
-        match views.iter().find(|(_, view)| view.is_current && view.accepts_joins) {
+        match admitting {
             Some((to, _)) => Ok(Step::Send { to: (*to).clone(), request: self.request(action) }),
             None => Err(self.manual_steps(action)),
         }

@@ -129,6 +129,16 @@ fn without_the_opt_in_a_node_waits_for_the_operator() {
 }
 
 #[test]
+fn the_id_of_a_disk_that_was_lost_before_it_registered_is_not_taken() {
+    let mut open = view(1, &[1]);
+    let added =
+        DiscoveredMember { id: NodeId(5), addresses: vec![address(2)], ..Default::default() };
+    open.cluster.members.push(added);
+    let step = applicant(2, &[1, 2]).end_round(&[reply(open)].into(), LATER);
+    assert_eq!(action(step), JoinAction::Remove(NodeId(5)));
+}
+
+#[test]
 fn a_name_or_an_address_of_another_member_is_not_taken() {
     let mut other = view(1, &[1, 2]);
     other.cluster.members[1].name = "n3".to_owned();

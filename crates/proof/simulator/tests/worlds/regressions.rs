@@ -180,3 +180,15 @@ fn a_replica_that_was_away_catches_up_over_a_slow_network() {
 fn interrupted_comparisons_do_not_multiply() {
     must_pass_as_drawn(55, Profile::Archive, 4);
 }
+
+/// A node lost its disk just after its first start, and the next one on its machine took its id.
+#[test]
+#[ignore = "slow"]
+fn an_empty_node_never_takes_the_id_of_a_disk_that_has_run() {
+    let features = [Feature::OPERATOR, Feature::SELF_JOINS, Feature::ARCHIVE, Feature::STANDBY];
+    let (thresholds, draw) = (ThresholdChoice::Drawn, FeatureDraw::All);
+    let (features, clients) = (Some(features.into()), Some(2));
+    let report =
+        run_seed(16, &Options { thresholds, draw, features, clients, ..Options::default() });
+    assert!(report.violation.is_none(), "{report}");
+}
