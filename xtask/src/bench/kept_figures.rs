@@ -26,9 +26,7 @@ pub(super) fn keep(
 ) -> Result<(), String> {
     let version = output(Command::new(binary).arg("--version"))?;
     let sum = output(Command::new("sha256sum").arg(binary))?;
-    let checkout = output(Command::new("git").args(["rev-parse", "HEAD"]).current_dir(root)).ok();
-    let (sum, checkout) = (sum.split(' ').next(), checkout.as_deref().map(str::trim));
-    run["build"] = json!({ "version": version.trim(), "sha256": sum, "checkout": checkout });
+    run["build"] = json!({ "version": version.trim(), "sha256": sum.split(' ').next() });
     replace(root, benchmark, run)
 }
 

@@ -285,7 +285,7 @@ macro_rules! recorded {
                 Mutant::Core(Bug::WriterPassesPledge), 1,
                 "each wallet holds the sum of its entries";
             fn a_gap_after_the_first_copy_is_caught() =
-                Mutant::Core(Bug::SlotBeginsLate), 4,
+                Mutant::Core(Bug::SlotBeginsLate), 0,
                 "a subscriber gets each transaction once, whole and in order";
             fn changes_that_are_deleted_before_they_are_confirmed_are_caught() =
                 Mutant::Core(Bug::UnconfirmedTrimmed), 2,

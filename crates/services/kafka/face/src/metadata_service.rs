@@ -55,13 +55,8 @@ impl Dispatch {
                         && check_topic_name(&name).is_ok()
                         && self.colliding(&name, who).is_none()
                     {
-                        match self.create(&name, self.default_partitions(), BTreeMap::new()).await {
-                            Ok(_) => {
-                                self.audit_change(who, &format!("Metadata creates {name}"), None);
-                                directory = self.directory();
-                            }
-                            Err(error) => tracing::debug!(name, %error, "a topic was not created"),
-                        }
+                        self.create_implicitly(&name, who).await;
+                        directory = self.directory();
                     }
                     let known = directory.find(&name, topic_id);
                     // A user without rights does not learn which topics exist.
@@ -206,6 +201,13 @@ impl Dispatch {
             partitions: topic.partitions.iter().enumerate().map(partition).collect(),
             topic_authorized_operations: NO_OPERATIONS,
             ..MetadataTopic::default()
+        }
+    }
+
+    async fn create_implicitly(&self, name: &str, who: &Identity) {
+        match self.create(name, self.default_partitions(), BTreeMap::new()).await {
+            Ok(_) => self.audit_change(who, &format!("Metadata creates {name}"), None),
+            Err(error) => tracing::debug!(name, %error, "a topic was not created"),
         }
     }
 

@@ -27,7 +27,6 @@ pub mod log_position;
 pub(crate) mod mac_address;
 pub mod network;
 pub mod numeric;
-pub mod padded;
 pub mod range;
 mod rare_casts;
 pub mod row_encoding;

@@ -11,8 +11,8 @@ use sql_types::value::data_type::{
 };
 use sql_types::value::date_time::MICROS_PER_DAY;
 use sql_types::value::datum::Datum;
+use sql_types::value::datum::padded::loses_length;
 use sql_types::value::interval_text::Range;
-use sql_types::value::padded::loses_length;
 use sql_types::value::text_form::{self, Forms, Style};
 use sql_types::value::time_zone::Zone;
 
@@ -341,8 +341,8 @@ impl Binder<'_> {
     }
 }
 
-/// Undoes the implicit cast that gives a `char(n)` its blanks, for a use that ignores them. An index on the
-/// value then still serves a comparison.
+/// Undoes the implicit cast that gives a `char(n)` its blanks, for a use that ignores them. An
+/// index on the value then still serves a comparison.
 pub(super) fn without_padding(expr: Expr) -> Expr {
     match expr {
         Expr::Cast { value, from, to, how: Strictness::Implicit } if loses_length(from, to) => {

@@ -9,7 +9,7 @@ use sql_types::value::data_type::{
     DataType, array_of, category, display_name, element_of, is_integer, oid,
 };
 use sql_types::value::datum::Datum;
-use sql_types::value::padded::loses_length;
+use sql_types::value::datum::padded::loses_length;
 use sql_types::vector::is_vector;
 
 use super::data_types::without_padding;

@@ -8,7 +8,7 @@ use sql_types::functions::json_record;
 use sql_types::value::cast::{Strictness, strictness};
 use sql_types::value::data_type::{DataType, builtin, element_of, oid};
 use sql_types::value::datum::Datum;
-use sql_types::value::padded::loses_length;
+use sql_types::value::datum::padded::loses_length;
 
 use super::open_types::as_open;
 use super::overloads::{keep_best, takes};

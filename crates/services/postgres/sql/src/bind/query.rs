@@ -8,7 +8,7 @@ use sql_syntax::tree::{
 use sql_types::error::{Error, SqlState, state};
 use sql_types::value::cast::Strictness;
 use sql_types::value::data_type::DataType;
-use sql_types::value::padded::loses_length;
+use sql_types::value::datum::padded::loses_length;
 
 use super::expression::bare_name;
 use super::function_call::sort_key;

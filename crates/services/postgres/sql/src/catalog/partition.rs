@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use sql_types::value::datum::Datum;
-use sql_types::value::padded::without_blanks;
+use sql_types::value::datum::padded::without_blanks;
 use sql_types::value::row_encoding::{decode_row, encode_row};
 
 /// PARTITION BY: the table has no rows of its own.

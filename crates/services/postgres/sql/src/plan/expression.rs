@@ -6,7 +6,7 @@ use sql_types::functions::Signature;
 use sql_types::value::cast::Strictness;
 use sql_types::value::data_type::DataType;
 use sql_types::value::datum::Datum;
-use sql_types::value::padded::loses_length;
+use sql_types::value::datum::padded::loses_length;
 
 use super::Node;
 use crate::catalog::Routine;

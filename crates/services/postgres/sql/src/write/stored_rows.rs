@@ -14,8 +14,8 @@ use mutants::{Bug, Threshold, planted};
 use sql_transactions::{Check, Pieces, REFERENCE_BYTES, RowName};
 use sql_types::error::{Error, state};
 use sql_types::value::data_type::{category, oid};
+use sql_types::value::datum::padded::without_blanks;
 use sql_types::value::datum::{Datum, Row};
-use sql_types::value::padded::without_blanks;
 use sql_types::value::row_encoding::{
     Field, VERSION_BYTES, encode, encode_row, encode_version, encoded_bytes, fields, is_old,
     split_version,

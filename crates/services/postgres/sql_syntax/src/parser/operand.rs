@@ -17,7 +17,7 @@ impl Parser<'_> {
         let token = self.peek();
         let kind = match token.kind {
             TokenKind::Number => self.literal(Literal::Number(token.text.as_ref().to_owned())),
-            // `N'a '` is a `bpchar`. Without trailing blanks it stays untyped, and fits more places.
+            // `N'a '` is a `bpchar`. Without trailing blanks it stays untyped, as in 0.7.0.
             TokenKind::String
                 if token.text.ends_with(' ')
                     && token.span.of(self.text).starts_with(['n', 'N']) =>

@@ -9,12 +9,12 @@ use super::data_type::{
     numeric_modifier, oid, relation_of_rows,
 };
 use super::date_time::{INFINITE_DATE, MICROS_PER_DAY, midnight_of};
+use super::datum::padded::{loses_length, with_blanks};
 use super::datum::{Array, Datum, Record};
 use super::interval::Interval;
 use super::interval_text::Range;
 use super::json::Json;
 use super::numeric::Numeric;
-use super::padded::{loses_length, with_blanks};
 use super::text_form::{Forms, input, padding, string_bytes, to_text_within};
 use super::zoned_time::ZonedTime;
 use crate::error::{Error, state};

@@ -3,16 +3,17 @@
 //! Integers, dates, times, oids and enums are all `Int`; so they compare and are stored alike.
 
 mod hash;
+pub mod padded;
 
 use std::cmp::Ordering;
 use std::sync::Arc;
 
+use self::padded::Padded;
 use super::folded::Folded;
 use super::interval::Interval;
 use super::json::Json;
 use super::jsonb::Jsonb;
 use super::numeric::Numeric;
-use super::padded::Padded;
 use crate::error::{Error, state};
 
 #[derive(Clone, Debug, Default)]

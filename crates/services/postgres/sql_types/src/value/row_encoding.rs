@@ -11,12 +11,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::datum::padded::with_blanks;
 use super::datum::{Array, Datum, Record, Row};
 use super::folded::Folded;
 use super::interval::Interval;
 use super::jsonb::Jsonb;
 use super::numeric::Numeric;
-use super::padded::with_blanks;
 use crate::error::{Error, state};
 use crate::work::check_memory;
 

@@ -5,8 +5,8 @@
 
 use std::sync::Arc;
 
-use super::data_type::{DataType, element_of, oid};
-use super::datum::{Array, Datum, Record};
+use super::{Array, Datum, Record};
+use crate::value::data_type::{DataType, element_of, oid};
 
 #[derive(Clone, Debug)]
 pub struct Padded {
