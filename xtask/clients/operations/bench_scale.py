@@ -7,6 +7,7 @@ that a single machine hides. Each node has the same number of clients in every c
 smaller batches. An idle cluster's time is subtracted.
 """
 
+import contextlib
 import json
 import random
 import subprocess
@@ -97,6 +98,15 @@ def url(node: Node, database: str = "postgres") -> str:
 
 def psql(address: str, script: str) -> None:
     run("psql", "-XAtq", "-v", "ON_ERROR_STOP=1", address, stdin=script)
+
+
+def move(node: Node, statement: str) -> None:
+    """A group can refuse rows right after another move."""
+    for _ in range(ATTEMPTS - 1):
+        with contextlib.suppress(subprocess.CalledProcessError):
+            return psql(url(node), statement)
+        time.sleep(1)
+    return psql(url(node), statement)
 
 
 def at_each(nodes: list[Node], client: Callable[[Node], int]) -> Load:
@@ -211,7 +221,7 @@ def spread_tenants(cluster: Cluster) -> None:
     if len(groups) != len(cluster.nodes):
         sys.exit(f"{len(cluster.nodes)} nodes have {len(groups)} groups of tables")
     for tenant in range(TENANTS):
-        psql(url(cluster.nodes[0]), f"alter database tenant{tenant} move to group {groups[tenant % len(groups)]}")
+        move(cluster.nodes[0], f"alter database tenant{tenant} move to group {groups[tenant % len(groups)]}")
 
 
 def loads(cluster: Cluster) -> Iterator[tuple[str, Load]]:
@@ -230,7 +240,7 @@ def loads(cluster: Cluster) -> Iterator[tuple[str, Load]]:
     yield "Tenants in one group: order", tenants(nodes, ORDER, 100)
     # The first split founds a group of tables for each node.
     for part in range(1, len(nodes)):
-        psql(url(nodes[0]), f"alter table counters split at values ({part * ROWS // len(nodes)})")
+        move(nodes[0], f"alter table counters split at values ({part * ROWS // len(nodes)})")
     yield "SQL update, split table", sql(nodes, UPDATE, 300)
     spread_tenants(cluster)
     yield "Tenants spread: update", tenants(nodes, TENANT_UPDATE, 500)
