@@ -58,3 +58,4 @@ select json_query('["2020-01-01", "2024-05-06"]', '$[*] ? (@.datetime() > $since
 select json_exists('"2024-05-06T10:00:00+02:00"', '$ ? (@.datetime() == $at)' passing timestamptz '2024-05-06 08:00+00' as at);
 select json_value('1', '$a.type()' passing timestamp '2024-05-06 08:00:01.5' as a), json_value('1', '$a.type()' passing time '08:00' as a), json_value('1', '$a' passing date '2024-05-06' as a);
 select json_exists('"2024-05-06"', '$ ? (@ == $day)' passing date '2024-05-06' as day);
+select json_value('1', '$a' passing timestamp '2024-05-06 08:00' as a), json_value('"2024-05-06T10:00:00+02:00"', '$.datetime()'), json_value('"2024-05-06T10:00:00"', '$');

@@ -5,6 +5,7 @@ use std::cmp::Ordering;
 
 use super::Operator;
 use crate::error::{Error, state};
+use crate::value::data_type::oid;
 use crate::value::date_time::{MICROS_PER_DAY, write_date, write_timestamp};
 use crate::value::json::Json;
 use crate::value::time_zone::Zone;
@@ -72,6 +73,17 @@ impl<'a> Item<'a> {
 }
 
 impl Moment {
+    /// The SQL type, if JSON writes this kind of value otherwise than SQL does.
+    pub(super) fn rewritten_type(self) -> Option<u32> {
+        match self {
+            Self::Time(_) => None,
+            Self::Date(_) => Some(oid::DATE),
+            Self::ZonedTime(_) => Some(oid::TIMETZ),
+            Self::Timestamp(_) => Some(oid::TIMESTAMP),
+            Self::ZonedTimestamp(..) => Some(oid::TIMESTAMPTZ),
+        }
+    }
+
     fn shown(self) -> String {
         let mut out = Vec::new();
         match self {

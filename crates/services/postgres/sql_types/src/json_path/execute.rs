@@ -76,10 +76,19 @@ pub struct Call<'a> {
 impl<'a> Call<'a> {
     /// All values that the path finds.
     pub fn all(self) -> Outcome<Vec<Json>> {
+        self.all_with_type().map(|(found, _)| found)
+    }
+
+    /// The same, with the SQL type of the first one if that is a date or time.
+    pub fn all_with_type(self) -> Outcome<(Vec<Json>, Option<u32>)> {
         let mut found = Vec::new();
         let (path, mut execution) = (self.path, Execution::new(self));
         execution.node(&path.root, None, Some(&mut found))?;
-        execution.copies_of(found)
+        let kind = match found.first() {
+            Some(Item::Moment(moment)) => moment.rewritten_type(),
+            _ => None,
+        };
+        Ok((execution.copies_of(found)?, kind))
     }
 
     /// All values that the path finds before there is an error, if any.

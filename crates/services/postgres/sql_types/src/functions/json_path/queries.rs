@@ -10,7 +10,7 @@ use crate::functions::{CallContext, Function, Signature, function};
 use crate::value::data_type::{DataType, is_textual, oid::*};
 use crate::value::datum::Datum;
 use crate::value::json::Json;
-use crate::value::text_form::{Forms, input};
+use crate::value::text_form::{Forms, input, to_text};
 use crate::work::Result;
 
 const SEVERAL_ITEMS: SqlState = SqlState("22034");
@@ -44,7 +44,14 @@ fn exists(context: &mut CallContext<'_>, arguments: &[Datum], _: &Signature) -> 
 
 fn value(context: &mut CallContext<'_>, arguments: &[Datum], call: &Signature) -> Result<Datum> {
     let message = "JSON path expression in JSON_VALUE must return single scalar item";
-    converted(context, arguments, |items, forms| match &items[..] {
+    converted(context, arguments, |items, time_type, forms| match &items[..] {
+        [Json::String(text)]
+            if let Some(kind) = time_type.map(DataType::plain)
+                && is_textual(call.result.oid)
+                && call.result.oid != JSON =>
+        {
+            input(&to_text(&input(text, kind, forms)?, kind, forms), call.result, forms)
+        }
         [Json::Null] => Ok(Datum::Null),
         [Json::Array(_) | Json::Object(_)] => Err(Error::new(NOT_SCALAR, message)),
         [Json::String(text)] => input(text, call.result, forms),
@@ -57,7 +64,7 @@ fn value(context: &mut CallContext<'_>, arguments: &[Datum], call: &Signature) -
 }
 
 fn query(context: &mut CallContext<'_>, arguments: &[Datum], call: &Signature) -> Result<Datum> {
-    converted(context, arguments, |mut items, forms| {
+    converted(context, arguments, |mut items, _, forms| {
         let item = match arguments[WRAPS_FROM].as_int() {
             Some(least) if items.len() as i64 >= least => Json::Array(items),
             _ if items.len() == 1 => items.remove(0),
@@ -104,19 +111,19 @@ fn asked<'a, 'b>(
 fn converted(
     context: &mut CallContext<'_>,
     arguments: &[Datum],
-    convert: impl FnOnce(Vec<Json>, &Forms<'_>) -> Result<Datum, Error>,
+    convert: impl FnOnce(Vec<Json>, Option<u32>, &Forms<'_>) -> Result<Datum, Error>,
 ) -> Result<Datum> {
     let Some(asked) = asked(context, arguments)? else { return Ok(Datum::Null) };
     let or_raised = |case: usize, error: Error| match arguments[case].is_true() {
         true => Err(error.into()),
         false => Ok(arguments[case + 1].clone()),
     };
-    match asked.followed(|call: Call<'_>| call.all())? {
+    match asked.followed(|call: Call<'_>| call.all_with_type())? {
         None => Ok(arguments[ON_ERROR + 1].clone()),
-        Some(items) if items.is_empty() => {
+        Some((items, _)) if items.is_empty() => {
             or_raised(ON_EMPTY, Error::new(NO_ITEM, "no SQL/JSON item found for specified path"))
         }
-        Some(items) => match convert(items, &context.forms) {
+        Some((items, time_type)) => match convert(items, time_type, &context.forms) {
             Err(error) if error.code.0.starts_with("22") => or_raised(ON_ERROR, error),
             other => Ok(other?),
         },
