@@ -11,7 +11,7 @@ use sql_syntax::tree::{self as ast, Direction, Expr as Ast, Over};
 use sql_types::error::{Error, state};
 use sql_types::functions::aggregate::FOLD;
 use sql_types::value::cast::Strictness;
-use sql_types::value::data_type::{DataType, array_of, element_of, oid};
+use sql_types::value::data_type::{DataType, array_of, element_of, is_catalog_vector, oid};
 use sql_types::value::datum::Datum;
 use sql_types::value::json::Json;
 
@@ -299,6 +299,8 @@ impl Binder<'_> {
             let kind = types.first().map_or(oid::TEXT, |kind| kind.oid);
             let nested = element_of(kind).map(|element| (element, kind));
             let found = nested.or_else(|| Some((kind, array_of(kind)?)));
+            // Vectors would merge into one, as arrays do.
+            let found = found.filter(|_| !is_catalog_vector(kind));
             let (element, kind) =
                 found.ok_or_else(|| Error::unsupported("An array of this type"))?;
             let modifier = types.first().filter(|_| element == oid::BPCHAR).map(|it| it.modifier);

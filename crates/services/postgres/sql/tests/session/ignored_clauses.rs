@@ -200,6 +200,7 @@ fn what_would_differ_from_postgresql_is_rejected() {
         "select from t, u for update for share of u skip locked",
         "create table of_number partition of l for values in ('{\"a\": 1}')",
         "create table of_range partition of r for values from ('\"a\"') to ('\"b\"')",
+        "select array(select '1 2'::oidvector)",
         "select regexp_match('a+', 'a+', 'b')",
         "select regexp_match('d', '\\d', 'e')",
     ] {
