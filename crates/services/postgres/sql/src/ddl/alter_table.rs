@@ -16,6 +16,7 @@ use sql_syntax::definition::{
 };
 use sql_syntax::tree::{self as ast, Ident, Name};
 use sql_types::error::{Error, state};
+use sql_types::identifier::quoted;
 use sql_types::value::cast::{Strictness, strictness};
 use sql_types::value::data_type::{DataType, is_integer};
 
@@ -504,6 +505,13 @@ pub(super) fn rename_column(relation: &mut Relation, old: &Ident, new: &Ident) -
     if relation.column_named(&new).is_some() {
         let message = format!("column \"{new}\" of relation \"{}\" already exists", relation.name);
         return refuse(state::DUPLICATE_COLUMN, message);
+    }
+    // Earlier releases have stored this form, which no rename reaches.
+    let fields = ["old", "new"].map(|row| format!("({row}).{}", quoted(&old)));
+    let has_field = |text: &String| fields.iter().any(|field| text.contains(field));
+    if let Some(trigger) = relation.triggers.iter().find(|it| it.condition.iter().any(has_field)) {
+        let what = format!("Renaming a field in the condition of trigger \"{}\"", trigger.name);
+        return Err(Error::unsupported(what).hint("Create the trigger again first.").into());
     }
     relation.columns[position].name = new;
     Ok(())
