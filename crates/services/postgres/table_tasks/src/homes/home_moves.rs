@@ -39,9 +39,12 @@ enum Round {
 impl Whereabouts {
     /// Whether this group has all rows of a database, and no other one expects any.
     pub(super) fn are_settled_in(&self, rows: &DatabaseRows, group: GroupId) -> bool {
-        let spans = rows.spans();
-        spans.iter().all(|span| self.routes.are_in(span, group))
-            && self.copies_of(&spans).all(|(at, _)| *at == group)
+        self.are_in(rows, group) && self.copies_of(&rows.spans()).all(|(at, _)| *at == group)
+    }
+
+    /// Whether this group has all rows of a database.
+    pub(super) fn are_in(&self, rows: &DatabaseRows, group: GroupId) -> bool {
+        rows.spans().iter().all(|span| self.routes.are_in(span, group))
     }
 
     fn copies_of<'a>(&'a self, spans: &'a [Span]) -> impl Iterator<Item = &'a (GroupId, Span)> {

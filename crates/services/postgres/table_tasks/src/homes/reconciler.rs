@@ -93,12 +93,14 @@ impl Reconciler {
             if doubtful.is_empty() { None } else { Some(tables.whereabouts(&host).await?) };
         for ((database, home), places) in doubtful.into_iter().zip(places.iter().cycle()) {
             let Some(rows) = tables.rows_in(&host, &snapshot, database).await? else { continue };
-            let is_whole = places.are_settled_in(&rows, home.map_or(self.first, |home| home.group));
-            let home = match (home, is_whole) {
-                (Some(_), true) => continue,
-                (Some(home), false) => Home { state: HomeState::MovingTo(home.group), ..home },
-                (None, true) => Home::first(self.first, HomeState::Whole),
-                (None, false) => Home::first(self.first, HomeState::Spread),
+            let home = match home {
+                // A copy elsewhere belongs to a mover, which marks the database before rows leave.
+                Some(home) if places.are_in(&rows, home.group) => continue,
+                Some(home) => Home { state: HomeState::MovingTo(home.group), ..home },
+                None if places.are_settled_in(&rows, self.first) => {
+                    Home::first(self.first, HomeState::Whole)
+                }
+                None => Home::first(self.first, HomeState::Spread),
             };
             let Commit { reads, writes, .. } = home_change(database, home, snapshot.timestamp());
             commit.reads.extend(reads);

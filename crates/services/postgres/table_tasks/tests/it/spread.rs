@@ -1,11 +1,11 @@
 //! A spread database: its stamps, and its narrow and wide snapshots.
 
-use crate::client::{Client, addition, row};
+use crate::client::{Client, addition, row, storage};
 use crate::cluster::{Cluster, FIRST, SECOND, STORAGES, three_groups};
 use bytes::Bytes;
 use clocks::GroupId;
 use sql_rows::limits::MOVES_LEVEL;
-use sql_rows::{Command, Commit, Timestamp, Write};
+use sql_rows::{Command, Commit, ShardCommand, Timestamp, Write};
 use sql_transactions::{DatabaseRows, Home, HomeState, RowSnapshot, SnapshotScope, Unready};
 use std::sync::Arc;
 use table_tasks::{
@@ -149,4 +149,40 @@ fn snapshots_of_a_quiet_database_log_nothing() {
         written.push(cluster.written().len());
     }
     assert_eq!(written, [written[0]; 3]);
+}
+
+/// The state that a new leader gives a database which is marked as whole in the first group.
+fn checked_state(cluster: &mut Cluster) -> HomeState {
+    cluster.begin_stamps();
+    let tables = Arc::new(Tables::default().with_databases(CATALOG));
+    let client = Client { host: cluster.host(0), tables };
+    let (since, _) = cluster.run(client.read(&[]));
+    let value = Some(Home::first(FIRST, HomeState::Whole).encode());
+    let writes = vec![Write { key: Home::key(DATABASE), value }];
+    let reads = vec![Home::watch(DATABASE, since)];
+    commit(cluster, &client, Commit { reads, writes, ..Commit::default() });
+    cluster.begin_member(&client, 0);
+    cluster.pass(5 * SECOND);
+    let snapshot = cluster.run(client.tables.read(&client.host, &LastWaitReason::default()));
+    let home = Home::read(&snapshot.expect("all groups answer"), DATABASE);
+    home.expect("it is settled").expect("it has one").state
+}
+
+#[test]
+fn a_new_leader_leaves_the_copy_of_a_beginning_split_alone() {
+    let (mut cluster, _) = three_groups();
+    cluster.run(Client::of(&cluster, 0).move_to(FIRST.0, &STORAGES[1..]));
+    let span = storage(STORAGES[0]);
+    cluster.enter(GROUPS[1], Command::Shard(ShardCommand::Expect { span: span.clone(), id: 7 }));
+    let before = cluster.reader(GROUPS[1]).shards().expect("it is in memory").pieces(&span);
+    assert_eq!(checked_state(&mut cluster), HomeState::Whole);
+    assert_eq!(cluster.reader(GROUPS[1]).shards().expect("it is in memory").pieces(&span), before);
+}
+
+#[test]
+fn a_new_leader_brings_back_the_rows_of_a_whole_database() {
+    let (mut cluster, _) = three_groups();
+    assert_eq!(checked_state(&mut cluster), HomeState::Whole);
+    let shards = cluster.reader(FIRST).shards().expect("it is in memory").clone();
+    assert!(STORAGES.iter().all(|number| shards.has(&storage(*number))));
 }
