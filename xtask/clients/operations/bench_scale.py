@@ -7,7 +7,6 @@ that a single machine hides. Each node has the same number of clients in every c
 smaller batches. An idle cluster's time is subtracted.
 """
 
-import contextlib
 import json
 import random
 import subprocess
@@ -78,6 +77,28 @@ update customers set orders = orders + 1 where id = :user;
 insert into orders (customer) values (:user) returning id \\gset
 {ORDER_LINE * 3}commit;"""
 
+# The same tenants in one database.
+SHARED_SCHEMA = f"""
+create table customers (tenant int, id int, orders int not null, primary key (tenant, id));
+create table stock (tenant int, id int, price int not null, quantity int not null, primary key (tenant, id));
+create table orders (tenant int, id int, customer int not null, primary key (tenant, customer, id));
+create table lines (tenant int, customer int, order_id int, item int, price int,
+  primary key (tenant, customer, order_id, item), foreign key (tenant, customer, order_id) references orders);
+insert into customers select t, g, 0 from generate_series(0, {TENANTS - 1}) t, generate_series(1, {TENANT_ROWS}) g;
+insert into stock select tenant, id, id % 90, 1000000 from customers;
+analyze
+"""
+SHARED_LINE = """\\set item :item + 1
+select price from stock where tenant = :tenant and id = :item \\gset
+update stock set quantity = quantity - 1 where tenant = :tenant and id = :item;
+insert into lines values (:tenant, :user, :orders, :item, :price);
+"""
+SHARED_ORDER = f"""begin;
+select orders from customers where tenant = :tenant and id = :user;
+update customers set orders = orders + 1 where tenant = :tenant and id = :user returning orders \\gset
+insert into orders values (:tenant, :orders, :user);
+{SHARED_LINE * 3}commit;"""
+
 # A load runs its requests, and returns their number.
 Load = Callable[[], int]
 # The leader and the voters of each group, by what the groups hold and by their numbers.
@@ -100,15 +121,6 @@ def psql(address: str, script: str) -> None:
     run("psql", "-XAtq", "-v", "ON_ERROR_STOP=1", address, stdin=script)
 
 
-def move(node: Node, statement: str) -> None:
-    """A group can refuse rows right after another move."""
-    for _ in range(ATTEMPTS - 1):
-        with contextlib.suppress(subprocess.CalledProcessError):
-            return psql(url(node), statement)
-        time.sleep(1)
-    return psql(url(node), statement)
-
-
 def at_each(nodes: list[Node], client: Callable[[Node], int]) -> Load:
     def load() -> int:
         with ThreadPoolExecutor(len(nodes)) as pool:
@@ -128,18 +140,28 @@ def sql(nodes: list[Node], script: str, each: int) -> Load:
     return at_each(nodes, lambda node: pgbench(url(node), DRAW + script, CLIENTS_PER_NODE, scaled(each)))
 
 
-def tenants(nodes: list[Node], script: str, each: int) -> Load:
-    """A client keeps its tenant's database. Its node is chosen without regard to leaders, as by round robin."""
-    def client(number: int) -> int:
-        address = url(nodes[number // CLIENTS_PER_NODE], f"tenant{number % TENANTS}")
-        return pgbench(address, TENANT_DRAW + script, 1, scaled(each))
-
+def by_client(nodes: list[Node], client: Callable[[Node, int], int]) -> Load:
+    """A client gets its node and its tenant. The node is chosen without regard to leaders, as by round robin."""
     def load() -> int:
         clients = CLIENTS_PER_NODE * len(nodes)
         with ThreadPoolExecutor(clients) as pool:
-            return sum(pool.map(client, range(clients)))
+            return sum(pool.map(lambda number: client(nodes[number // CLIENTS_PER_NODE], number % TENANTS), range(clients)))
 
     return load
+
+
+def tenants(nodes: list[Node], script: str, each: int) -> Load:
+    """A client keeps its tenant's database."""
+    return by_client(nodes, lambda node, tenant: pgbench(url(node, f"tenant{tenant}"), TENANT_DRAW + script, 1, scaled(each)))
+
+
+def shared_orders(nodes: list[Node], each: int, *, is_pooled: bool) -> Load:
+    """Behind a connection pool, each transaction has another tenant."""
+    def client(node: Node, tenant: int) -> int:
+        drawn = f"random(0, {TENANTS - 1})" if is_pooled else tenant
+        return pgbench(url(node, "shared"), f"\\set tenant {drawn}\n{TENANT_DRAW}{SHARED_ORDER}", 1, scaled(each))
+
+    return by_client(nodes, client)
 
 
 def redis_benchmark(address: str, test: str, clients: int, requests: int, *options: str) -> int:
@@ -221,7 +243,15 @@ def spread_tenants(cluster: Cluster) -> None:
     if len(groups) != len(cluster.nodes):
         sys.exit(f"{len(cluster.nodes)} nodes have {len(groups)} groups of tables")
     for tenant in range(TENANTS):
-        move(cluster.nodes[0], f"alter database tenant{tenant} move to group {groups[tenant % len(groups)]}")
+        psql(url(cluster.nodes[0]), f"alter database tenant{tenant} move to group {groups[tenant % len(groups)]}")
+
+
+def split_by_tenant(cluster: Cluster) -> None:
+    groups = sorted(level_placement(cluster)["tables"])
+    share = TENANTS // len(groups)
+    for part, group in enumerate(groups):
+        psql(url(cluster.nodes[0], "shared"),
+             f"alter database shared move by tenant from values ({part * share}) before values ({(part + 1) * share}) to group {group}")
 
 
 def loads(cluster: Cluster) -> Iterator[tuple[str, Load]]:
@@ -238,13 +268,19 @@ def loads(cluster: Cluster) -> Iterator[tuple[str, Load]]:
     create_tenants(nodes[0])
     yield "Tenants in one group: update", tenants(nodes, TENANT_UPDATE, 500)
     yield "Tenants in one group: order", tenants(nodes, ORDER, 100)
+    psql(url(nodes[0]), "create database shared")
+    psql(url(nodes[0], "shared"), SHARED_SCHEMA)
+    yield "One database: order", shared_orders(nodes, 100, is_pooled=False)
     # The first split founds a group of tables for each node.
     for part in range(1, len(nodes)):
-        move(nodes[0], f"alter table counters split at values ({part * ROWS // len(nodes)})")
+        psql(url(nodes[0]), f"alter table counters split at values ({part * ROWS // len(nodes)})")
     yield "SQL update, split table", sql(nodes, UPDATE, 300)
     spread_tenants(cluster)
     yield "Tenants spread: update", tenants(nodes, TENANT_UPDATE, 500)
     yield "Tenants spread: order", tenants(nodes, ORDER, 100)
+    split_by_tenant(cluster)
+    yield "Split by tenant: order", shared_orders(nodes, 100, is_pooled=False)
+    yield "Split by tenant: pooled order", shared_orders(nodes, 100, is_pooled=True)
     cluster.run("topics", "create", "events", "--partitions", str(PARTITIONS), "--endpoints", nodes[0].at["etcd"])
     run("redis-cli", "-c", "-u", f"redis://{nodes[0].at['redis-cluster']}", "set", "first", "1")
     yield "Redis Cluster SET", redis_cluster(nodes, "set", 1000)

@@ -7,7 +7,7 @@ use super::{WIDTH, missing, picture, rectangle, text};
 const TITLE: &str = "CPU time of the busiest node for each request (shorter is better)";
 /// The nodes of each cluster, and its colour.
 const CLUSTERS: [(&str, &str); 3] = [("3", "#9aa5b1"), ("6", "#4a90c2"), ("9", "#17497a")];
-const LOADS: [&str; 9] = [
+const LOADS: [&str; 16] = [
     "SQL point read",
     "SQL page of four statements",
     "Redis GET",
@@ -17,13 +17,13 @@ const LOADS: [&str; 9] = [
     "SQL update, split table",
     "Redis Cluster SET",
     "Kafka produce, 1 KB",
-];
-/// These follow the others if the kept run had tenants.
-const TENANT_LOADS: [&str; 4] = [
     "Tenants in one group: update",
     "Tenants in one group: order",
     "Tenants spread: update",
     "Tenants spread: order",
+    "One database: order",
+    "Split by tenant: order",
+    "Split by tenant: pooled order",
 ];
 
 const LEFT: f64 = 210.0;
@@ -35,11 +35,7 @@ const BARS: f64 = 3.0 * BAR;
 const ROW: f64 = BARS + 12.0;
 
 pub(super) fn chart(kept: &Value) -> Result<String, String> {
-    let mut loads = LOADS.to_vec();
-    if kept["scale"]["tenants"].is_number() {
-        loads.extend(TENANT_LOADS);
-    }
-    let rows = loads.iter().map(|load| microseconds(kept, load).ok_or_else(|| missing(load)));
+    let rows = LOADS.iter().map(|load| microseconds(kept, load).ok_or_else(|| missing(load)));
     let rows = rows.collect::<Result<Vec<_>, _>>()?;
     let ratios = rows.iter().flat_map(|row| row.iter().map(|figure| figure / row[0]));
     let unit = (WIDTH - LEFT - RIGHT_MARGIN) / ratios.fold(1.0, f64::max);
@@ -50,7 +46,7 @@ pub(super) fn chart(kept: &Value) -> Result<String, String> {
         parts.push(text((left + 18.0, 43.0), &format!("{nodes} nodes"), ""));
     }
     let mut top = TOP;
-    for (load, row) in loads.iter().zip(&rows) {
+    for (load, row) in LOADS.iter().zip(&rows) {
         parts.push(text((LEFT - 10.0, top + BARS / 2.0 + 3.0), load, r#"text-anchor="end""#));
         for (rank, (figure, (_, colour))) in (0..).zip(row.iter().zip(CLUSTERS)) {
             let (ratio, top) = (figure / row[0], top + BAR * f64::from(rank));
@@ -68,25 +64,4 @@ pub(super) fn chart(kept: &Value) -> Result<String, String> {
 fn microseconds(kept: &Value, load: &str) -> Option<Vec<f64>> {
     let figures = &kept["scale"]["busiest_node_microseconds"][load];
     CLUSTERS.iter().map(|(nodes, _)| figures[nodes].as_f64().filter(|it| *it > 0.0)).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use serde_json::json;
-
-    #[test]
-    fn a_run_with_tenants_must_have_their_rows() {
-        let kept = |loads: &[&str]| {
-            let mut kept = json!({ "scale": { "tenants": 18 } });
-            for load in loads {
-                kept["scale"]["busiest_node_microseconds"][load] =
-                    json!({ "3": 9, "6": 5, "9": 3 });
-            }
-            kept
-        };
-        assert_eq!(chart(&kept(&LOADS)), Err(missing(TENANT_LOADS[0])));
-        let drawn = chart(&kept(&[&LOADS[..], &TENANT_LOADS[..]].concat())).expect("all are there");
-        assert!(TENANT_LOADS.iter().all(|load| drawn.contains(load)), "{drawn}");
-    }
 }
