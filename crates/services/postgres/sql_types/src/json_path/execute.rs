@@ -79,7 +79,7 @@ impl<'a> Call<'a> {
         self.all_with_type().map(|(found, _)| found)
     }
 
-    /// The same, with the SQL type of the first one if that is a date or time.
+    /// The same, with the SQL type of the first one if JSON writes it otherwise than SQL does.
     pub fn all_with_type(self) -> Outcome<(Vec<Json>, Option<u32>)> {
         let mut found = Vec::new();
         let (path, mut execution) = (self.path, Execution::new(self));
