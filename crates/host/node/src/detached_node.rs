@@ -4,7 +4,7 @@
 use crate::clients::pending_replies::PendingReplies;
 use crate::clients::watch_streams::WatchStreams;
 use crate::config::DEFAULT_PROGRESS_INTERVAL;
-use crate::handle::{Identity, NodeHandle, ProgressTable, Shared, Timings};
+use crate::handle::{Erased, Identity, NodeHandle, ProgressTable, Shared, Timings};
 use crate::metrics::slow_requests::SlowRequests;
 use crate::peers::remote_reads::RemoteCopies;
 use crate::runtime::applier_queues::ApplierQueues;
@@ -89,7 +89,7 @@ impl DetachedNode {
             learner: AtomicBool::new(false),
             awaits_appliers: AtomicBool::new(false),
         };
-        DetachedNode { handle: NodeHandle::new(Arc::new(shared)) }
+        DetachedNode { handle: NodeHandle::new(Erased::new(shared)) }
     }
 
     /// The handle to pass to a face.

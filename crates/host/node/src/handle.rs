@@ -6,6 +6,10 @@
 //! Invariant: no call waits for a lock that a thread of the core holds while it works. A handle is
 //! cheap to clone and works on any runtime.
 
+mod erased;
+
+pub(crate) use erased::Erased;
+
 use crate::budgets::Budgets;
 use crate::clients::applied_lease_clock::AppliedLeaseClock;
 use crate::clients::flow::current_flow;
@@ -58,7 +62,7 @@ const CAPABLE_INTERVAL: Duration = Duration::from_millis(20);
 /// Access to a running node; clones share it.
 #[derive(Clone)]
 pub struct NodeHandle {
-    pub(crate) shared: Arc<Shared>,
+    pub(crate) shared: Erased<Shared>,
     /// The mailbox of the runtime that holds this handle, if it has one.
     mailbox: Option<Mailbox>,
 }
@@ -206,7 +210,7 @@ impl Progress {
 }
 
 impl NodeHandle {
-    pub(crate) fn new(shared: Arc<Shared>) -> NodeHandle {
+    pub(crate) fn new(shared: Erased<Shared>) -> NodeHandle {
         NodeHandle { shared, mailbox: None }
     }
 
@@ -215,7 +219,7 @@ impl NodeHandle {
     pub fn with_mailbox(&self) -> (NodeHandle, impl Future<Output = ()> + Send + use<>) {
         let mailbox = Mailbox::default();
         let delivering = mailbox.clone().deliver();
-        (NodeHandle { shared: Arc::clone(&self.shared), mailbox: Some(mailbox) }, delivering)
+        (NodeHandle { shared: self.shared.clone(), mailbox: Some(mailbox) }, delivering)
     }
 
     /// Replicates `command` and waits until this member has applied it. A later read of this member

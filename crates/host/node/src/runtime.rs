@@ -46,7 +46,7 @@ use crate::cluster_time;
 use crate::config::{ClusterState, NodeConfig};
 use crate::console::report_queue::Reporters;
 use crate::face::Face;
-use crate::handle::{NodeHandle, Shared};
+use crate::handle::{Erased, NodeHandle, Shared};
 use crate::metrics::admin::AdminEndpoint;
 use crate::metrics::call_traces::TraceExporter;
 use crate::metrics::readiness;
@@ -254,10 +254,10 @@ impl Stopper {
 
 impl Shared {
     /// From now on, threads share it.
-    fn into_running(self, standing: Standing) -> Arc<Shared> {
+    fn into_running(self, standing: Standing) -> Erased<Shared> {
         self.learner.store(standing == Standing::Learner, std::sync::atomic::Ordering::Release);
         self.note_members();
-        Arc::new(self)
+        Erased::new(self)
     }
 }
 
@@ -296,7 +296,7 @@ impl Node {
         shared.archiver = archive.map(|it| it.into_archiver(&shared, directory.path()));
         start_and_stop::before_start(&shared, identity, directory.path());
         let shared = shared.into_running(standing);
-        let ending = Ending::new(NodeHandle::new(Arc::clone(&shared)), directory.path());
+        let ending = Ending::new(NodeHandle::new(shared.clone()), directory.path());
         shared.take_over(&opened, &applied);
         let (machine, disk) = recover_log(config, &core, &directory, &shared, &applied)?;
         directory.log_is_made()?;
@@ -306,7 +306,7 @@ impl Node {
         let mut appliers = Appliers {
             config: core,
             network: network.clone(),
-            shared: Arc::clone(&shared),
+            shared: shared.clone(),
             ending: ending.clone(),
             threads: Threads::default(),
             flushes,
@@ -315,7 +315,7 @@ impl Node {
             dealt: BTreeMap::new(),
         };
         let mut node = Node {
-            handle: NodeHandle::new(Arc::clone(&shared)),
+            handle: NodeHandle::new(shared.clone()),
             addresses: listeners.addresses,
             ending: ending.clone(),
             outer: Vec::new(),
@@ -427,7 +427,7 @@ impl Node {
     ) -> Result<(), String> {
         let shared = &self.handle.shared;
         let flusher = {
-            let (shared, ending) = (Arc::clone(shared), self.ending.clone());
+            let (shared, ending) = (shared.clone(), self.ending.clone());
             move || flush_engine(&flush_requests, &shared, &ending)
         };
         let watches = {
@@ -678,7 +678,7 @@ impl Node {
     fn end(&mut self) {
         self.has_ended = true;
         self.ending.stop();
-        let shared = Arc::clone(&self.handle.shared);
+        let shared = self.handle.shared.clone();
         join(self.outer.drain(..));
         if let Some((thread, end)) = self.archive.take() {
             let is_orderly = self.ending.failure().is_none() && !self.ending.wants_restart();

@@ -7,7 +7,7 @@
 use super::core_threads::{ApplierThread, Ending, Work};
 use super::spawn;
 use super::urgency::{LeaderEvents, Urgency};
-use crate::handle::Shared;
+use crate::handle::{Erased, Shared};
 use crate::peers::PeerNetwork;
 use crate::runtime::applier_queues::ApplierQueue;
 use crate::service::service_of_kind;
@@ -40,7 +40,7 @@ impl Threads {
 pub(super) struct Appliers {
     pub(super) config: CoreConfig,
     pub(super) network: PeerNetwork,
-    pub(super) shared: Arc<Shared>,
+    pub(super) shared: Erased<Shared>,
     pub(super) ending: Ending,
     pub(super) threads: Threads,
     /// Requests for the flusher: each holds the queue to notify afterwards.
@@ -78,7 +78,7 @@ impl Appliers {
             batch_bytes: self.config.limits.apply_batch_bytes,
             flushes: self.flushes.clone(),
             network: self.network.clone(),
-            shared: Arc::clone(&self.shared),
+            shared: self.shared.clone(),
             ending: self.ending.clone(),
             kind,
             service: service_of_kind(&self.shared.services, kind),

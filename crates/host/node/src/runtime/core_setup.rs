@@ -7,7 +7,7 @@ use super::{Addresses, shared_parts};
 use crate::backup::disaster_recovery::first_inherited_term;
 use crate::clients::tls::CertificateRotation;
 use crate::config::NodeConfig;
-use crate::handle::{Identity, NodeHandle, Shared};
+use crate::handle::{Erased, Identity, NodeHandle, Shared};
 use crate::leaderless_state::leaderless;
 use crate::peers::remote_reads::Asked;
 use crate::peers::{Expelled, LocalPeer, PeerNetwork};
@@ -176,7 +176,7 @@ pub(super) fn network(
     config: &NodeConfig,
     identity: &DirectoryIdentity,
     known: Vec<KnownMember>,
-    shared: &Arc<Shared>,
+    shared: &Erased<Shared>,
     tls: Option<Arc<CertificateRotation>>,
     ending: &Ending,
 ) -> PeerNetwork {
@@ -190,7 +190,7 @@ pub(super) fn network(
         user_timeout: config.election_timeout * USER_TIMEOUT_ELECTIONS,
     };
     let contacts: Vec<_> = known.iter().map(|member| member.id).collect();
-    let handle = NodeHandle::new(Arc::clone(shared));
+    let handle = NodeHandle::new(shared.clone());
     let members = ConsistentCoreDirectory { handle, known };
     let (ending, core) = (ending.clone(), shared.log.clone());
     let on_expelled = Box::new(move |why| match why {

@@ -9,7 +9,7 @@ use super::parking::park;
 use super::round_trips::RoundTrips;
 use super::urgency::Urgency;
 use crate::clients::pending_replies::Answer;
-use crate::handle::{NodeHandle, Shared};
+use crate::handle::{Erased, NodeHandle, Shared};
 use crate::metrics::admin::role_name;
 use crate::peers::PeerNetwork;
 use crate::runtime::applier_queues::ApplierQueue;
@@ -205,7 +205,7 @@ pub(super) struct LogTask {
     pub(super) disk: LogDisk,
     pub(super) appliers: Appliers,
     pub(super) network: PeerNetwork,
-    pub(super) shared: Arc<Shared>,
+    pub(super) shared: Erased<Shared>,
     pub(super) ending: Ending,
     pub(super) round_trips: RoundTrips,
     pub(super) marks: LogObserver,
@@ -229,7 +229,7 @@ impl LogTask {
             machine,
             disk,
             network: appliers.network.clone(),
-            shared: Arc::clone(&appliers.shared),
+            shared: appliers.shared.clone(),
             ending: appliers.ending.clone(),
             appliers,
             round_trips: RoundTrips::default(),
@@ -247,7 +247,7 @@ impl LogTask {
         let mut next_report = Instant::now();
         // Carries out the effects of the recovery.
         self.turn(&mut batch);
-        let (shared, mut deadline) = (Arc::clone(&self.shared), self.machine.deadline());
+        let (shared, mut deadline) = (self.shared.clone(), self.machine.deadline());
         let task = shared.direct_writes.lend(self);
         loop {
             let timeout = deadline.map_or(SLEEP_MAX, |at| at.since(monotonic_now()));
@@ -387,7 +387,7 @@ pub(super) struct ApplierThread {
     pub(super) batch_bytes: usize,
     pub(super) flushes: mpsc::Sender<ApplierQueue>,
     pub(super) network: PeerNetwork,
-    pub(super) shared: Arc<Shared>,
+    pub(super) shared: Erased<Shared>,
     pub(super) ending: Ending,
     /// The code of its kind, and the service that the kind belongs to.
     pub(super) kind: u8,

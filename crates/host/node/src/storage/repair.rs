@@ -22,12 +22,11 @@ pub(crate) use spare::{Others, health_of};
 
 use crate::NodeHandle;
 use crate::clients::client_port::ClientPort;
-use crate::handle::Shared;
+use crate::handle::{Erased, Shared};
 use crate::peers::remote_reads;
 use crate::storage::lsm_engine::ValueSource;
 use clocks::NodeId;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 /// How often a member that is behind looks for clients to turn away.
@@ -58,11 +57,11 @@ impl NodeHandle {
 }
 
 /// Fetches damaged values from the members that are connected.
-pub(crate) fn value_source(shared: &Arc<Shared>) -> ValueSource {
+pub(crate) fn value_source(shared: &Erased<Shared>) -> ValueSource {
     // The engine belongs to what the threads share.
-    let shared = Arc::downgrade(shared);
+    let upgrade = shared.downgrade();
     Box::new(move |key, is_right| {
-        let node = NodeHandle::new(Weak::upgrade(&shared)?);
+        let node = NodeHandle::new(upgrade()?);
         if std::thread::current().name() == Some(remote_reads::THREAD) {
             return None;
         }
