@@ -1,6 +1,6 @@
 //! A shared pointer that hides its target from the compiler's checks of `Send` and `Sync`.
 //!
-//! The compiler proves these traits field by field, and anew for most `async` methods. Nearly
+//! The compiler proves these traits field by field, and again for most `async` methods. Nearly
 //! every type of the core is a field of a node's shared state, so these proofs took a large part
 //! of the time to build each face. Behind a trait object, the proof is made once, in `new`.
 
