@@ -508,7 +508,11 @@ pub(super) fn rename_column(relation: &mut Relation, old: &Ident, new: &Ident) -
     }
     // Earlier releases have stored this form, which no rename reaches.
     let fields = ["old", "new"].map(|row| format!("({row}).{}", quoted(&old)));
-    let has_field = |text: &String| fields.iter().any(|field| text.contains(field));
+    let continues_name = |letter: char| letter.is_alphanumeric() || matches!(letter, '_' | '$');
+    let has_field = |text: &String| {
+        let mut rests = fields.iter().flat_map(|field| text.split(field.as_str()).skip(1));
+        rests.any(|rest| !rest.starts_with(continues_name))
+    };
     if let Some(trigger) = relation.triggers.iter().find(|it| it.condition.iter().any(has_field)) {
         let what = format!("Renaming a field in the condition of trigger \"{}\"", trigger.name);
         return Err(Error::unsupported(what).hint("Create the trigger again first.").into());

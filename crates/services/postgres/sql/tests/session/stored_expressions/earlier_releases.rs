@@ -96,6 +96,20 @@ fn a_former_label_is_replaced_before_another_label_takes_it() {
 }
 
 #[test]
+fn a_column_keeps_its_name_while_an_old_trigger_selects_it_as_a_field() {
+    let mut host = MemoryHost::default();
+    let function =
+        "create function f() returns trigger language plpgsql as 'begin return new; end'";
+    let trigger = "create or replace trigger guard before insert on t for each row \
+                   when (new.paid_at > 0) execute function f()";
+    all(&mut host.connect(), &["create table t (paid int, paid_at int)", function, trigger]);
+    host.edit_descriptors("new.paid_at", "(new).paid_at");
+    let (mut client, rename) = (host.connect(), "alter table t rename paid_at to settled_at");
+    fails(&client.query(rename, ""), "0A000");
+    all(&mut client, &["alter table t rename paid to settled", trigger, rename]);
+}
+
+#[test]
 fn what_the_previous_release_cannot_read_needs_feature_level_7() {
     let mut host = MemoryHost::default();
     let mut client = host.connect();
