@@ -739,5 +739,8 @@ fn entries_wait_for_their_consumers_by_the_group_s_time() {
         ("xpending s g idle 101 - + 10", "[]"),
         ("xclaim s g ann 0 1-1 time 999000", "[[1-1 [a 1]]]"),
         ("xpending s g - + 10", "[[1-1 ann 1000 10]]"),
+        ("xack s g 1-1", "1"),
+        ("xclaim s g bob 0 1-1 force", "[[1-1 [a 1]]]"),
+        ("xpending s g - + 10", "[[1-1 bob 0 2]]"),
     ]);
 }
