@@ -25,7 +25,8 @@ def certificates():
     place = folder("certificates")
     create = ["openssl", "req", "-x509", "-nodes", "-newkey", "ec",
               "-pkeyopt", "ec_paramgen_curve:P-256"]
-    authority = ["-subj", "/CN=ca", "-keyout", "ca.key", "-out", "ca.pem"]
+    authority = ["-subj", "/CN=ca", "-keyout", "ca.key", "-out", "ca.pem",
+                 "-addext", "keyUsage=critical,keyCertSign,cRLSign"]
     server = ["-subj", "/CN=minio", "-keyout", "private.key", "-out", "public.crt",
               "-CA", "ca.pem", "-CAkey", "ca.key", "-addext", f"subjectAltName=IP:{HOST}",
               "-addext", "basicConstraints=CA:FALSE"]

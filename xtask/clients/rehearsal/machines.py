@@ -27,7 +27,8 @@ def create_certificates() -> None:
     create = ("openssl", "req", "-x509", "-nodes", "-newkey", "rsa:2048")
     authority_key = DIRECTORY / "ca.key"
     names = ",".join(f"IP:{host}" for host in (PROXY, *HOSTS.values()))
-    command(*create, "-subj", "/CN=ca", "-keyout", authority_key, "-out", AUTHORITY)
+    command(*create, "-subj", "/CN=ca", "-keyout", authority_key, "-out", AUTHORITY,
+            "-addext", "keyUsage=critical,keyCertSign,cRLSign")
     command(*create, "-subj", "/CN=node", "-keyout", KEY, "-out", CERTIFICATE, "-CA", AUTHORITY,
             "-CAkey", authority_key, "-addext", f"subjectAltName={names}",
             "-addext", "basicConstraints=CA:FALSE")
